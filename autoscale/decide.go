@@ -32,7 +32,9 @@ func Decide(input Input) Decision {
 	c.limitByConnections()
 	c.describe()
 	if c.Hold != nil {
-		c.d.To, c.d.Limits, c.d.Until = c.d.Wanted, nil, time.Time{}
+		c.d.To = c.d.Wanted
+		c.d.Limits = nil
+		c.d.Until = time.Time{}
 		c.d.limit(ReasonOperator, *c.Hold)
 		c.d.Reason = ReasonOperator
 	}
@@ -87,7 +89,9 @@ func consider(input Input) evaluation {
 	c.fresh = len(c.h.frames) > 0 && c.Now.Sub(c.h.newest().At) <= staleAfter(c.Policy.SampleEvery)
 	if c.fresh {
 		newest := c.h.newest()
-		c.d.Counted, c.d.Missing, c.d.Warming = newest.Counted, newest.Missing, newest.Warming
+		c.d.Counted = newest.Counted
+		c.d.Missing = newest.Missing
+		c.d.Warming = newest.Warming
 		c.d.Blind = newest.Blind && c.Policy.OfService()
 		c.h.frames = c.h.last(input.Policy.Span())
 		c.queues = queuesOf(c.h)
@@ -185,7 +189,10 @@ func (c *evaluation) shrink() {
 	case c.modeled && (c.d.Blind || c.queues.turnedBlind()):
 		c.d.hold(ReasonMetricsMissing)
 	case c.modeled && v.wanted >= c.Desired && c.Desired > c.min:
-		c.d.Metric, c.d.Formula, c.d.Arriving, c.d.Reason = v.metric, v.formula, v.arriving, ReasonWithinBand
+		c.d.Metric = v.metric
+		c.d.Formula = v.formula
+		c.d.Arriving = v.arriving
+		c.d.Reason = ReasonWithinBand
 	case c.bands == Bands{}:
 		c.scaleIn(v, ReasonSurplus)
 	default:
@@ -201,7 +208,8 @@ func (c *evaluation) shrinkByThresholds(model vote) {
 		// the application may be single-threaded.
 		c.measure(1)
 	}
-	below, before := c.below(&c.in), c.d
+	below := c.below(&c.in)
+	before := c.d
 	v := c.thresholdIn(below)
 	stood := max(v.stood, model.stood)
 	if model.wanted > v.wanted {
@@ -222,8 +230,10 @@ func (c *evaluation) diagnose() {
 		c.d.Reason, c.d.Metric, c.d.Until = ReasonMemoryNotShared, Memory.String(), time.Time{}
 	case c.d.Changes() || !c.modeled || c.d.Reason == ReasonHostFull:
 	case c.futileFor(CPU) == ReasonBottleneck:
-		c.d.Reason, c.d.Until = ReasonBottleneck, time.Time{}
+		c.d.Reason = ReasonBottleneck
+		c.d.Until = time.Time{}
 	case c.d.Wanted <= c.Desired && c.unmet() && c.d.missedObjective() != "":
-		c.d.Reason, c.d.Until = ReasonLatencyUnmet, time.Time{}
+		c.d.Reason = ReasonLatencyUnmet
+		c.d.Until = time.Time{}
 	}
 }

@@ -27,7 +27,8 @@ func (f Frame) withUse() Frame {
 // decideDeprecated is Decide for a policy with deprecated fields.
 func decideDeprecated(input Input) Decision {
 	input.Policy.Bands = orDeprecated(input.Policy.Bands, input.Policy.CPU, input.Policy.Memory)
-	input.Policy.CPU, input.Policy.Memory = Band{}, Band{}
+	input.Policy.CPU = Band{}
+	input.Policy.Memory = Band{}
 	input.Frames = slices.Clone(input.Frames)
 	for i, f := range input.Frames {
 		input.Frames[i] = f.withUse()
@@ -43,7 +44,8 @@ func fillDeprecated(merged []Frame, parts [][]Frame) []Frame {
 		return slices.ContainsFunc(part, func(f Frame) bool { return f.usesDeprecated() })
 	}) {
 		for i, f := range merged {
-			merged[i].CPU, merged[i].Memory = f.Use[CPU], f.Use[Memory]
+			merged[i].CPU = f.Use[CPU]
+			merged[i].Memory = f.Use[Memory]
 		}
 	}
 	return merged

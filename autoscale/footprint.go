@@ -39,7 +39,8 @@ type Footprint struct {
 
 // After returns the footprint updated with the next frame.
 func (f Footprint) After(p Policy, next Frame) Footprint {
-	line, use := p.Bands[Memory].Above, next.Use[Memory]
+	line := p.Bands[Memory].Above
+	use := next.Use[Memory]
 	same := func(as float64) bool { return math.Abs(use-as) <= sameMemory*as }
 	switch {
 	case line == 0:

@@ -18,7 +18,11 @@ type vote struct {
 }
 
 func (d *Decision) adopt(v vote) {
-	d.Wanted, d.To, d.Metric, d.Formula, d.Arriving = v.wanted, v.wanted, v.metric, v.formula, v.arriving
+	d.Wanted = v.wanted
+	d.To = v.wanted
+	d.Metric = v.metric
+	d.Formula = v.formula
+	d.Arriving = v.arriving
 }
 
 // futileFor returns the reason why more instances would not help metric m, or
@@ -35,12 +39,16 @@ func (c *evaluation) futileFor(m Metric) Reason {
 
 // scaleOut follows the largest vote that can help, subject to the policy.
 func (c *evaluation) scaleOut(votes []vote) {
-	d, v, urgent, stood := &c.d, votes[0], false, c.Desired
+	d := &c.d
+	v := votes[0]
+	urgent := false
+	stood := c.Desired
 	for _, o := range votes {
 		if helps, helped := o.futile == "", v.futile == ""; (helps && !helped) || (helps == helped && o.wanted > v.wanted) {
 			v = o
 		}
-		urgent, stood = urgent || o.saturated || o.urgent, max(stood, o.stood)
+		urgent = urgent || o.saturated || o.urgent
+		stood = max(stood, o.stood)
 	}
 	d.adopt(v)
 	p := c.Policy.Out
@@ -104,7 +112,9 @@ func (c *evaluation) pace(reason Reason) {
 	d := &c.d
 	if c.bands != (Bands{}) {
 		if v := c.carriers(); d.limit(ReasonWouldOverload, max(d.To, min(v.wanted, d.From))) {
-			d.Reason, d.Metric, d.Formula = ReasonWouldOverload, v.metric, v.formula
+			d.Reason = ReasonWouldOverload
+			d.Metric = v.metric
+			d.Formula = v.formula
 			return
 		}
 	}

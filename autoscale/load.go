@@ -38,15 +38,18 @@ type demand struct {
 func (q *queues) demand(timeToServe time.Duration) demand {
 	d := demand{levels: make([]float64, len(q.frames)), idle: q.idleCores()}
 	every := q.every.Seconds()
-	keep, weight := 1-min(0.1, every/costOver.Seconds()), min(0.5, every/smoothOver.Seconds())
+	keep := 1 - min(0.1, every/costOver.Seconds())
+	weight := min(0.5, every/smoothOver.Seconds())
 	var cpu, requests, level, previous, waited float64
-	learned, warmAfter := 0, q.count(timeToServe)
+	learned := 0
+	warmAfter := q.count(timeToServe)
 	for i := range q.frames {
 		f := &q.frames[i]
 		// Unmeasured instances count like the others, and those that just joined as idle.
 		busy := max(0, f.cores()-d.idle)
 		load := busy * float64(min(f.ready(), q.frames[max(0, i-1)].ready()))
-		waiting, rate := q.waiting(i), f.Use[Requests]
+		waiting := q.waiting(i)
+		rate := f.Use[Requests]
 		counted := d.cost > 0 && !f.Blind && rate > 0
 		warm := min(f.ready()-f.Warming, q.frames[max(0, i-warmAfter)].ready())
 		switch {
@@ -59,7 +62,8 @@ func (q *queues) demand(timeToServe time.Duration) demand {
 		case counted && warm < f.ready():
 			load = min(load, max(d.cost*rate, busy*float64(warm)))
 		case waiting+waited == 0 && f.showsCost():
-			cpu, requests = keep*cpu+load, keep*requests+rate
+			cpu = keep*cpu + load
+			requests = keep*requests + rate
 			if learned++; learned >= leastCostFrames {
 				d.cost = cpu / requests
 			}
@@ -85,7 +89,9 @@ func (q *queues) demand(timeToServe time.Duration) demand {
 		} else {
 			level += weight * (load - level)
 		}
-		d.levels[i], previous, waited = level, load, waiting
+		d.levels[i] = level
+		previous = load
+		waited = waiting
 	}
 	return d
 }
@@ -115,7 +121,10 @@ const (
 // peak returns the highest load that may recur, and for how much longer it counts. A
 // peak is forgotten after peakFor, unless it is one of several separate bursts.
 func (d demand) peak(h *history) (float64, time.Duration) {
-	span, top, quiet, first := peakFor, slices.Max(d.levels), true, len(d.levels)
+	span := peakFor
+	top := slices.Max(d.levels)
+	quiet := true
+	first := len(d.levels)
 	for i, level := range d.levels {
 		if quiet = quiet || level < top/8; quiet && level > top/4 {
 			if quiet, first = false, min(first, i); i-first > h.count(riseOver) {
@@ -132,7 +141,8 @@ func (d demand) peak(h *history) (float64, time.Duration) {
 // can serve. It covers the rises that were typical within that time, up to
 // little beyond the recent peak, and a rise that is in progress.
 func (d demand) margin(load float64, h *history, reaction time.Duration) float64 {
-	last, frames := len(d.levels)-1, h.count(reaction)
+	last := len(d.levels) - 1
+	frames := h.count(reaction)
 	var squares, step, before, rateBefore float64
 	first := last - frames - h.count(trendOver)
 	for i, level := range d.levels {
@@ -142,11 +152,13 @@ func (d demand) margin(load float64, h *history, reaction time.Duration) float64
 		if i > max(0, last-frames) {
 			step = max(step, level-d.levels[i-1])
 		} else if i >= first {
-			before, rateBefore = max(before, level), max(rateBefore, h.frames[i].Use[Requests])
+			before = max(before, level)
+			rateBefore = max(rateBefore, h.frames[i].Use[Requests])
 		}
 	}
 	typical := math.Sqrt(squares / float64(max(h.count(riseOver), last)))
-	now, slow := d.levels[last], min(1, float64(reaction)/float64(slackFrom+noticeAfter))
+	now := d.levels[last]
+	slow := min(1, float64(reaction)/float64(slackFrom+noticeAfter))
 	// A single step is no trend. Neither is the idle or startup CPU of added instances.
 	rise := now - before - step
 	if rate := h.newest().Use[Requests]; rate > 0 {
@@ -168,7 +180,8 @@ func (d demand) extremes(window, period int) (low, high float64) {
 			sum -= levels[i-window]
 		}
 		if i >= window-1 {
-			low, high = min(low, sum/float64(window)), max(high, sum/float64(window))
+			low = min(low, sum/float64(window))
+			high = max(high, sum/float64(window))
 		}
 	}
 	return low, high

@@ -163,7 +163,8 @@ func encode(plain any) ([]byte, error) {
 	if !found {
 		return object, nil
 	}
-	depth, end := 1, 0
+	depth := 1
+	end := 0
 	for ; depth > 0; end++ {
 		// The object holds only metric names and numbers, so no string contains
 		// a brace.

@@ -36,7 +36,8 @@ func staff(load, takes float64) int {
 	if load <= lightLoad {
 		return 1
 	}
-	wait, blocked := max(acceptedWait, 3*takes), 1.0
+	wait := max(acceptedWait, 3*takes)
+	blocked := 1.0
 	for n := 1.0; n < most; n++ {
 		blocked = load * blocked / (n + load*blocked)
 		if load <= saturation*n && blocked/(1-load/n*(1-blocked))*math.Exp(-(n-load)*wait/takes) < lateShare {
@@ -71,7 +72,8 @@ func (c *evaluation) size(load float64, timeToServe time.Duration) (int, string)
 	n := staff(load+margin, cmp.Or(c.demand.cost/per, assumedCost))
 	text := fmt.Sprintf("erlang(load %.2f + margin %.2f)", load, margin)
 	if more := c.forObjective(n); more > 0 {
-		n, text = n+more, fmt.Sprintf("%s + %d for latency", text, more)
+		n = n + more
+		text = fmt.Sprintf("%s + %d for latency", text, more)
 	}
 	return n, text
 }
@@ -138,7 +140,9 @@ func (c *evaluation) modelOut() vote {
 	}
 	if served := c.served(); full && c.demand.cost == 0 && 2*served > v.wanted {
 		// The limit hides the load, and no request rate reveals it.
-		v.wanted, v.formula, v.exact = 2*served, fmt.Sprintf("2 × %d", served), false
+		v.wanted = 2 * served
+		v.formula = fmt.Sprintf("2 × %d", served)
+		v.exact = false
 	}
 	v.formula += fmt.Sprintf(" = %d", v.wanted)
 	if v.stood = v.wanted; c.Policy.Out.Stabilization > 0 {
@@ -163,7 +167,8 @@ func (c *evaluation) modelIn() vote {
 	safe = max(safe, unprovenStep*min(proven, cmp.Or(c.capacity.carried*c.demand.cost, proven)))
 	if c.capacity.usable == 0 && safe > 0 && safe < nearLimit*c.capacity.limit {
 		if n := min(instances(high, safe), c.Desired-1); n > v.wanted {
-			v.wanted, v.formula = n, fmt.Sprintf("min(ceil(%.2f cores / %.2f proven), %d − 1)", high, safe, c.Desired)
+			v.wanted = n
+			v.formula = fmt.Sprintf("min(ceil(%.2f cores / %.2f proven), %d − 1)", high, safe, c.Desired)
 		}
 	}
 	// An instance without samples may be fully used.
@@ -182,12 +187,15 @@ func (c *evaluation) modelIn() vote {
 // missed returns the fraction of the frames with requests in the given period
 // that miss a latency objective, and the number of frames that do.
 func (c *evaluation) missed(period time.Duration) (share float64, frames int) {
-	all, last := 0, c.queues.last(period)
+	all := 0
+	last := c.queues.last(period)
 	for i := range last {
-		measured, over := false, false
+		measured := false
+		over := false
 		for m := LatencyP50; m <= LatencyP99; m++ {
 			if goal := c.Policy.Bands[m].Above; goal > 0 && last[i].Use[m] > 0 {
-				measured, over = true, over || last[i].Use[m] > goal
+				measured = true
+				over = over || last[i].Use[m] > goal
 			}
 		}
 		if measured {

@@ -32,17 +32,23 @@ type queues struct {
 func queuesOf(h history) queues {
 	const leastFrames, leastInFlight = 5, 100
 	q := queues{history: h, usual: math.Inf(1)}
-	inFlight, requests, n := 0.0, 0.0, 0
+	inFlight := 0.0
+	requests := 0.0
+	n := 0
 	for i := range h.frames {
 		f := &h.frames[i]
 		if f.Blind {
 			continue
 		}
-		inFlight, requests, n = inFlight+f.Use[InFlight], requests+f.Use[Requests], n+1
+		inFlight = inFlight + f.Use[InFlight]
+		requests = requests + f.Use[Requests]
+		n = n + 1
 		last := i == len(h.frames)-1 && math.IsInf(q.usual, 1)
 		if requests > 0 && (last || (n >= leastFrames && inFlight >= leastInFlight)) {
 			q.usual = min(q.usual, inFlight/requests)
-			inFlight, requests, n = 0, 0, 0
+			inFlight = 0
+			requests = 0
+			n = 0
 		}
 	}
 	return q
@@ -98,8 +104,10 @@ func (h *history) steady(from, to int, count func(*Frame) int) (cores float64, n
 // scale-out in frame i, and the added instances have added almost no throughput.
 func (q *queues) stuck(from, i int) bool {
 	const leastGain, shrunk = 0.25, 0.8
-	n, f := q.count(verdictAfter), &q.frames[i]
-	before, then := q.frames[from].ready(), i+1-n
+	n := q.count(verdictAfter)
+	f := &q.frames[i]
+	before := q.frames[from].ready()
+	then := i + 1 - n
 	if then <= from || f.ready() <= before || f.Warming > 0 || f.AtLimit() || q.waiting(i) < shrunk*q.waiting(then) {
 		return false
 	}
@@ -112,7 +120,8 @@ func (q *queues) stuck(from, i int) bool {
 // older: the history is too short to show its start, or about as many requests
 // were in flight well before.
 func (q *queues) standing(from, i int) bool {
-	before, f := from-q.count(time.Minute), &q.frames[i]
+	before := from - q.count(time.Minute)
+	f := &q.frames[i]
 	if before < 0 {
 		return len(q.frames) > q.count(modelSpan-time.Minute)
 	}

@@ -28,7 +28,8 @@ func (f *Frame) activity() activity {
 		// idleSockets allows for connection pools.
 		idleSockets = 50
 	)
-	ready, counted := float64(max(1, f.ready())), float64(max(1, f.Counted))
+	ready := float64(max(1, f.ready()))
+	counted := float64(max(1, f.Counted))
 	return activity{
 		max(f.Use[CPU]*cmp.Or(f.CPUs, 1)/idleCores, f.Use[CPU]/idleOfLimit),
 		f.Use[Requests] / ready / idleRate,
@@ -58,7 +59,8 @@ type Retention struct {
 
 // Mark records the next frame and sets its IdleMemory. It does nothing without a memory threshold.
 func (r *Retention) Mark(p Policy, f *Frame) {
-	threshold, use := p.Bands[Memory].Above, f.Use[Memory]
+	threshold := p.Bands[Memory].Above
+	use := f.Use[Memory]
 	if threshold == 0 || f.Counted == 0 {
 		return
 	}

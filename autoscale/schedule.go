@@ -39,7 +39,8 @@ func (c *evaluation) foresee() {
 		return
 	}
 	c.d.limit(ReasonForeseen, floor)
-	c.d.Reason, c.d.Until = ReasonForeseen, time.Time{}
+	c.d.Reason = ReasonForeseen
+	c.d.Until = time.Time{}
 }
 
 // scheduled validates the bounds of a schedule entry.

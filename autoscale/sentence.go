@@ -291,7 +291,8 @@ func (m Metric) Amount(x float64) string {
 // threshold line it is on. For example, 0.2996 against 0.3 is shown as 29.96,
 // not 30.
 func (m Metric) Beside(x, line float64) string {
-	value, mark := m.shown(x), m.shown(line)
+	value := m.shown(x)
+	mark := m.shown(line)
 	for digits := range 3 {
 		s := strconv.FormatFloat(value, 'f', digits, 64)
 		if shown, err := strconv.ParseFloat(s, 64); err == nil && (shown > mark+epsilon) == (x > line+epsilon) && (shown < mark-epsilon) == (x < line-epsilon) {

@@ -83,7 +83,8 @@ func (d Decision) waiting(separator string) string {
 
 // breakdown formats a count, with the purpose of the instances beyond the current load.
 func (d Decision) breakdown(count int) string {
-	b, purpose := d.Basis, "as headroom"
+	b := d.Basis
+	purpose := "as headroom"
 	switch {
 	case b.Needed == 0 || count <= b.Needed:
 		return fmt.Sprint(count)

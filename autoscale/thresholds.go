@@ -21,7 +21,8 @@ func (c *evaluation) thresholdOut(m Metric) (vote, bool) {
 	v := vote{metric: m.String(), futile: c.futileFor(m), exact: m == Requests}
 	if m == CPU {
 		// A CPU that is full and throttled counts as above any threshold.
-		full, throttled := use >= saturation-epsilon, c.throttled() >= throttledThreshold-epsilon
+		full := use >= saturation-epsilon
+		throttled := c.throttled() >= throttledThreshold-epsilon
 		v.saturated = (full && throttled) || (over && (full || throttled))
 	}
 	if !over && !v.saturated {
@@ -33,7 +34,8 @@ func (c *evaluation) thresholdOut(m Metric) (vote, bool) {
 	}
 	f.result = instances(c.out.meanLoad(m), f.target) + f.silent
 	now, _ := c.arriving()
-	last, rate := len(c.queues.frames)-1, c.h.newest().Use[Requests]
+	last := len(c.queues.frames) - 1
+	rate := c.h.newest().Use[Requests]
 	draining := c.queues.waiting(last) < c.queues.waiting(last-1)
 	served := c.d.Counted
 	if use >= saturation-epsilon {
@@ -46,7 +48,8 @@ func (c *evaluation) thresholdOut(m Metric) (vote, bool) {
 			f = formula{arriving: true, members: rate, use: 1, target: f.target, result: instances(rate, f.target)}
 		}
 	case v.saturated && c.demand.cost > 0 && !c.d.Blind && c.capacity.queueFrom >= 0:
-		v.arriving, v.exact = load, true
+		v.arriving = load
+		v.exact = true
 		load = max(load, (load+c.backlog(load))*f.target)
 		f = formula{arriving: true, members: load, use: 1, target: f.target, result: instances(load, f.target)}
 	case v.saturated && !draining && 2*served+f.silent > f.result:
@@ -119,16 +122,19 @@ func (c *evaluation) thresholdIn(below bool) vote {
 		}
 	}
 	if best.result < 1 {
-		best.atLeastOne, best.result = true, 1
+		best.atLeastOne = true
+		best.result = 1
 	}
 	if below && c.Desired > 1 && best.result >= c.Desired {
-		best.oneFewerThan, best.result = c.Desired, c.Desired-1
+		best.oneFewerThan = c.Desired
+		best.result = c.Desired - 1
 	}
 	v.wanted, v.stood, v.formula = best.result, best.result, best.String()
 	if v.wanted >= c.Desired || c.Desired <= c.min {
 		return v
 	}
-	high, stayedBelow := c.h.sweep(in, c.Policy.In.Window, c.Policy.In.Stabilization).high, true
+	high := c.h.sweep(in, c.Policy.In.Window, c.Policy.In.Stabilization).high
+	stayedBelow := true
 	for m, b := range c.bands {
 		if b != (Band{}) {
 			// Evaluate past load against the current count.
@@ -147,7 +153,8 @@ func (c *evaluation) thresholdIn(below bool) vote {
 func (c *evaluation) carriers() vote {
 	window := c.Policy.Out.Window
 	peaks := c.h.sweep(in, window, max(0, c.Policy.In.span()-window)).high
-	v, worst := vote{wanted: 1 + c.unready()}, -1.0
+	v := vote{wanted: 1 + c.unready()}
+	worst := -1.0
 	for m, b := range c.bands {
 		if line := overloadHeadroom * b.Above; line > 0 && peaks[m]/line > worst {
 			worst = peaks[m] / line
@@ -166,7 +173,8 @@ func (c *evaluation) withinBand() {
 	for m := range metrics {
 		if b := c.bands[m]; b != (Band{}) {
 			if use := max(c.out.utilisation(m), c.in.utilisation(m)) / b.target(c.timeToReturn()); use > most {
-				c.d.Metric, most = m.String(), use
+				c.d.Metric = m.String()
+				most = use
 			}
 		}
 	}
@@ -174,7 +182,8 @@ func (c *evaluation) withinBand() {
 	missing := false
 	for _, f := range c.h.last(c.Policy.In.Window) {
 		missing = missing || f.Missing > 0 || (f.Blind && c.Policy.OfService())
-		f.Missing, f.Blind = 0, false
+		f.Missing = 0
+		f.Blind = false
 		measured.add(out, &f, &c.h.full)
 	}
 	if c.d.Reason = ReasonWithinBand; missing && c.below(&measured) {

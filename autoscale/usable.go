@@ -49,7 +49,8 @@ func (e Estimate) After(p Policy, frames []Frame, ofHost bool) Estimate {
 	h := historyUntil(frames[len(frames)-1].At, frames, p.resolved())
 	h.frames = h.last(p.Span())
 	q := queuesOf(h)
-	c, drift := q.capacity(e.Cores, ofHost), usableDrift
+	c := q.capacity(e.Cores, ofHost)
+	drift := usableDrift
 	if c.measured || c.confirmed == 0 {
 		return Estimate{Cores: c.confirmed}
 	}
@@ -83,7 +84,8 @@ type capacity struct {
 // were confirmed before.
 func (q *queues) capacity(before float64, ofHost bool) capacity {
 	c := capacity{limit: 1, confirmed: before, queueFrom: -1}
-	weight, fade := min(0.5, float64(q.every)/float64(queueProof)), 1-float64(q.every)/float64(modelSpan)
+	weight := min(0.5, float64(q.every)/float64(queueProof))
+	fade := 1 - float64(q.every)/float64(modelSpan)
 	var sustained, throughput, guess, earlier float64
 	// tested is set once instances were added. Without that, a full host or database looks the same.
 	var futile, evident, tested bool
@@ -101,14 +103,20 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 		if single++; !f.singleThreaded(ofHost) {
 			single = 0
 		} else if single >= q.count(oneCoreFor) && sustained >= oneCore {
-			guess, guessed, evident, tested = 1, i, ofHost, true
+			guess = 1
+			guessed = i
+			evident = ofHost
+			tested = true
 		}
 		tested = tested || ((guess > 0 || c.queueFrom >= 0) && f.ready() > q.frames[max(0, i-1)].ready())
 		if q.waiting(i) == 0 {
 			if evident && tested && guess > 0 {
-				c.confirmed, c.measured = guess, true
+				c.confirmed = guess
+				c.measured = true
 			}
-			c.queueFrom, futile, evident = -1, false, false
+			c.queueFrom = -1
+			futile = false
+			evident = false
 		} else if c.queueFrom < 0 {
 			if c.queueFrom = i; i-guessed > q.count(time.Minute) {
 				earlier = guess
@@ -118,7 +126,9 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 			if futile = futile || q.stuck(c.queueFrom, i); futile {
 				guess = 0
 			} else if cores, sure := q.plateau(c.queueFrom, i, c.proven, earlier); cores > 0 {
-				guess, guessed, evident = cores, i, sure
+				guess = cores
+				guessed = i
+				evident = sure
 			}
 		}
 		guess, c.confirmed = c.unrefuted(guess, sustained), c.unrefuted(c.confirmed, sustained)
@@ -150,7 +160,8 @@ func (f *Frame) singleThreaded(ofHost bool) bool {
 // did more than before, extra requests explain the queue, and it piled up, was in an accept
 // queue, or returned at an earlier guess. A slow dependency needs no extra requests.
 func (q *queues) plateau(from, i int, proven, earlier float64) (cores float64, evident bool) {
-	f, to := &q.frames[i], min(i+1, from+q.count(time.Minute))
+	f := &q.frames[i]
+	to := min(i+1, from+q.count(time.Minute))
 	cores, n := q.steady(from, to, func(f *Frame) int { return f.Counted })
 	// The requests in flight at an idle service are long polls or downloads.
 	idle := f.Queued == 0 && cores < leastCPU && f.Use[Requests] <= idleRate*float64(f.ready())
@@ -193,7 +204,9 @@ func (l *line) add(x, y float64) {
 // fit returns the line. ok is set if it rises and explains most of the variance.
 func (l *line) fit() (intercept, slope float64, ok bool) {
 	const leastFit = 0.7
-	xx, xy, yy := l.xx-l.x*l.x/l.n, l.xy-l.x*l.y/l.n, l.yy-l.y*l.y/l.n
+	xx := l.xx - l.x*l.x/l.n
+	xy := l.xy - l.x*l.y/l.n
+	yy := l.yy - l.y*l.y/l.n
 	return (l.y - xy/xx*l.x) / l.n, xy / xx, xy > epsilon && xy*xy >= leastFit*xx*yy
 }
 
@@ -202,7 +215,8 @@ func (l *line) fit() (intercept, slope float64, ok bool) {
 // the frames. A fixed footprint, a leak and a heap that never shrinks do not fit.
 func (h *history) byMemory() float64 {
 	const full = 0.9
-	l, most := line{}, 0.0
+	l := line{}
+	most := 0.0
 	for i := range h.frames {
 		if f := &h.frames[i]; f.Counted > 0 && f.Warming == 0 {
 			l.add(f.cores(), f.Use[Memory])

@@ -176,7 +176,8 @@ func (h history) sum(dir direction, window time.Duration) sums {
 // fallback if there are none. Decisions assume a value for blind frames, which must not
 // be shown as a measurement.
 func (h history) measured(m Metric, window time.Duration, fallback float64) float64 {
-	load, ready := 0.0, 0
+	load := 0.0
+	ready := 0
 	frames := h.last(window)
 	for i := range frames {
 		if f := &frames[i]; !f.Blind {

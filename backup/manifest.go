@@ -107,7 +107,8 @@ func (c Content) Rows() int64 {
 func (c Content) Select(database string) (Content, error) {
 	var names []string
 	only := c
-	only.Databases, only.Tables = nil, nil
+	only.Databases = nil
+	only.Tables = nil
 	for _, d := range c.Databases {
 		if names = append(names, d.Name); d.Name == database {
 			only.Databases = []Database{d}

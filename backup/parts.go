@@ -72,7 +72,8 @@ func (s *checksummer) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		n := min(int64(len(rest)), s.every-s.size%s.every)
 		s.part.Write(rest[:n])
-		rest, s.size = rest[n:], s.size+n
+		rest = rest[n:]
+		s.size = s.size + n
 		if s.size%s.every == 0 {
 			s.endPart()
 		}

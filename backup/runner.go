@@ -314,7 +314,8 @@ func (f *fanOut) start(ctx context.Context, cancel context.CancelCauseFunc) {
 		if e.failed() != nil {
 			continue
 		}
-		e.parts, e.done = make(chan *part, queued), make(chan struct{})
+		e.parts = make(chan *part, queued)
+		e.done = make(chan struct{})
 		go func() {
 			defer close(e.done)
 			e.drain(ctx)

@@ -134,7 +134,8 @@ func split(text string) (fields []string, offsets []int) {
 	at := 0
 	for _, f := range strings.Fields(text) {
 		at += strings.Index(text[at:], f)
-		fields, offsets = append(fields, f), append(offsets, at)
+		fields = append(fields, f)
+		offsets = append(offsets, at)
 		at += len(f)
 	}
 	return fields, offsets
@@ -203,7 +204,8 @@ func (s Schedule) instants(wall time.Time) []time.Time {
 		_, seconds := at.In(s.zone).Zone()
 		return time.Duration(seconds) * time.Second
 	}
-	before, after := offset(wall.Add(-24*time.Hour)), offset(wall.Add(24*time.Hour))
+	before := offset(wall.Add(-24 * time.Hour))
+	after := offset(wall.Add(24 * time.Hour))
 	var found []time.Time
 	for _, o := range []time.Duration{before, after} {
 		at := wall.Add(-o)

@@ -23,7 +23,8 @@ func Sweep(ctx context.Context, t Target, p Place, known func(id string) bool) (
 
 // Sweep is like the function Sweep, but touches only the backups in the listing.
 func (l Listing) Sweep(ctx context.Context, known func(id string) bool) ([]string, error) {
-	t, p := l.target, l.place
+	t := l.target
+	p := l.place
 	var swept []string
 	var errs []error
 	for _, name := range l.names {

@@ -80,7 +80,8 @@ func (i Ingress) validateAccess(p *problems) {
 func validateHeaderValues(field string, headers map[string]string, p *problems) {
 	seen := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
-		at, low := field+"."+name, strings.ToLower(name)
+		at := field + "." + name
+		low := strings.ToLower(name)
 		why, own := reservedHeaders[low]
 		switch {
 		case !headerForm.MatchString(name) || strings.Contains(name, "_"):

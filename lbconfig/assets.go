@@ -54,7 +54,8 @@ func viewOfAssets(site Site) *assetsView {
 	if site.Ingress.BindsClients() {
 		return &assetsView{Bound: sortedServers(slices.Concat(site.Servers, site.Leaving))}
 	}
-	servers, total := sortedServers(site.Servers), 0
+	servers := sortedServers(site.Servers)
+	total := 0
 	for _, s := range servers {
 		total += s.Weight
 	}

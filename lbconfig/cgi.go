@@ -119,12 +119,14 @@ type scriptRoute struct {
 // route returns the scriptRoute of a valid FastCGI with defaults.
 func (f FastCGI) route() scriptRoute {
 	r := scriptRoute{Front: "/" + f.Index}
-	scripts, dirs := []string{regexp.QuoteMeta(r.Front)}, []string(nil)
+	scripts := []string{regexp.QuoteMeta(r.Front)}
+	dirs := []string(nil)
 	for _, s := range slices.Compact(slices.Sorted(slices.Values(f.Scripts))) {
 		dir, file := path.Split(s)
 		switch file {
 		case "":
-			scripts, dirs = append(scripts, dir+scriptDirs+scriptFile), append(dirs, dir+scriptDirs)
+			scripts = append(scripts, dir+scriptDirs+scriptFile)
+			dirs = append(dirs, dir+scriptDirs)
 		case "*.php":
 			scripts = append(scripts, dir+scriptFile)
 		default:

@@ -94,7 +94,9 @@ func (v siteView) withDomains(s Site, c Config) siteView {
 		return v
 	}
 	customers := v
-	customers.ForCustomers, customers.Fallback, customers.Below = true, c.Fallback, slices.Clone(v.Below)
+	customers.ForCustomers = true
+	customers.Fallback = c.Fallback
+	customers.Below = slices.Clone(v.Below)
 	if h := s.Ingress.HSTS; h != nil {
 		// The customer's subdomains are not the site's.
 		customers.HSTS = HSTS{MaxAge: h.MaxAge}.header()

@@ -35,7 +35,8 @@ func (i Ingress) validateFiles(p *problems) {
 		seen[strings.TrimSuffix(s.Path, "/")] = true
 	}
 	for n, f := range i.Files {
-		at, key := index("files", n), strings.TrimSuffix(f.Path, "/")
+		at := index("files", n)
+		key := strings.TrimSuffix(f.Path, "/")
 		switch {
 		case !staticForm.MatchString(f.Path) || !strings.HasSuffix(f.Path, "/"):
 			p.add(at+".path", `%q is not a valid path: expected letters, digits and any of ._~/@:+,- between "/" and "/"`, f.Path)

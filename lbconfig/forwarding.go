@@ -59,7 +59,10 @@ func (v siteView) RateZone() string {
 func (v siteView) RequestHeaders() []header {
 	behindProxy := len(v.TrustedProxies) > 0
 	// Without a proxy, these are the same values, and nginx evaluates six maps less per request.
-	scheme, host, port, prefix := "$scheme", "$host$supervisord_port", "$server_port", ""
+	scheme := "$scheme"
+	host := "$host$supervisord_port"
+	port := "$server_port"
+	prefix := ""
 	if behindProxy {
 		scheme = "$supervisord_forwarded_proto"
 		host = "$supervisord_forwarded_host"

@@ -20,7 +20,8 @@ type Part struct {
 func (i Ingress) validatePaths(p *problems) {
 	seen := map[string]bool{}
 	for n, path := range i.Paths {
-		at, key := index("paths", n), strings.TrimSuffix(path, "/")
+		at := index("paths", n)
+		key := strings.TrimSuffix(path, "/")
 		switch {
 		case key == "":
 			p.add(at, "%q matches the entire site: omit paths", path)
@@ -95,7 +96,9 @@ func CheckParts(sites []Site) error { return errors.Join(Config{Sites: sites}.va
 func (c Config) validateParts() []error {
 	var errs []error
 	type place struct{ whole, path string }
-	taken, secure, sites := map[place]string{}, map[string]string{}, indexSites(c.Sites)
+	taken := map[place]string{}
+	secure := map[string]string{}
+	sites := indexSites(c.Sites)
 	for _, s := range c.Sites {
 		secure[s.Service] = s.Ingress.TLS
 		for _, rule := range s.Ingress.Static {
@@ -149,10 +152,13 @@ func (v siteView) Blocks() []block {
 	var all []block
 	for _, path := range v.Paths {
 		base := strings.TrimSuffix(path, "/")
-		exact, below := block{Modifier: "= ", Path: base}, block{Modifier: "^~ ", Path: base + "/"}
+		exact := block{Modifier: "= ", Path: base}
+		below := block{Modifier: "^~ ", Path: base + "/"}
 		if v.StripPrefix {
-			exact.Strip, exact.To = "^", "/"
-			below.Strip, below.To = "^"+regexp.QuoteMeta(base)+"(?s)(/.*)$", "$1"
+			exact.Strip = "^"
+			exact.To = "/"
+			below.Strip = "^" + regexp.QuoteMeta(base) + "(?s)(/.*)$"
+			below.To = "$1"
 		}
 		all = append(all, exact, below)
 	}

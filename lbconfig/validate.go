@@ -96,7 +96,8 @@ func (c Config) Validate() error {
 		}
 	}
 	errs = append(errs, p.errs...)
-	names, hosts := map[string]string{}, map[string]string{}
+	names := map[string]string{}
+	hosts := map[string]string{}
 	sites := sortedSites(c.Sites)
 	slices.SortStableFunc(sites, func(a, b Site) int { return cmp.Compare(a.Project, b.Project) })
 	for _, site := range sites {

@@ -19,7 +19,8 @@ func validateHosts(hosts []string, p *problems) {
 	}
 	seen := map[string]bool{}
 	for i, h := range hosts {
-		at, h := index("hosts", i), strings.ToLower(h)
+		at := index("hosts", i)
+		h := strings.ToLower(h)
 		if seen[h] {
 			p.add(at, "%q is listed twice", h)
 		}

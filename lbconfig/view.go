@@ -194,7 +194,8 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	}
 	v.ownView = viewOfOwn(site, v.ID, c)
 	if v.Dynamic = c.Instances != ""; !v.Dynamic {
-		v.Next, v.Assets = ring(v.Servers, sortedServers(site.Leaving)), viewOfAssets(site)
+		v.Next = ring(v.Servers, sortedServers(site.Leaving))
+		v.Assets = viewOfAssets(site)
 	}
 	v.Sticky = viewOfSticky(site, v.Dynamic)
 	v.MaySleep = v.Dynamic && c.canHold(site)
@@ -208,7 +209,8 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	customRule := strings.Contains(ingress.Directives.Text, "satisfy")
 	v.AllowsByVariable = l.ProxyProtocol && len(v.Access.Allow) > 0 && !customRule
 	if r := ingress.RateLimit; r != nil {
-		v.Rate, v.Burst = rate(r.PerSecond), r.Burst
+		v.Rate = rate(r.PerSecond)
+		v.Burst = r.Burst
 	}
 	if c := ingress.CORS; c != nil {
 		v.CORS = viewOfCORS(*c)
@@ -317,12 +319,14 @@ func locations(rules []Static, rooted bool) []location {
 	for n, s := range rules {
 		base := strings.TrimSuffix(s.Path, "/")
 		if base == "" {
-			root.Static, root.MaxAge = n, s.MaxAge
+			root.Static = n
+			root.MaxAge = s.MaxAge
 			continue
 		}
 		exact := location{Modifier: "= ", Path: base, Static: -1}
 		if s.Path == base {
-			exact.Static, exact.MaxAge = n, s.MaxAge
+			exact.Static = n
+			exact.MaxAge = s.MaxAge
 		}
 		all = append(all, exact, location{Modifier: "^~ ", Path: base + "/", Static: n, MaxAge: s.MaxAge})
 	}

@@ -236,7 +236,8 @@ func (t *delegate) dismiss(ctx context.Context) {
 			continue
 		case <-tick.C:
 		}
-		known, state := t.Servers(), t.candidates()
+		known := t.Servers()
+		state := t.candidates()
 		for _, m := range t.store.Members() {
 			if known[m.ID].Health == Left && m.ID != t.store.id && (!m.Voter || removable(state, m.ID)) {
 				t.remove(ctx, m.ID)
@@ -273,7 +274,8 @@ func (promoter) IsPotentialVoter(k autopilot.NodeType) bool { return k == autopi
 // may still be needed for the quorum, so only dismiss removes it.
 func (promoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *autopilot.State, f *autopilot.FailedServers) *autopilot.FailedServers {
 	keep := *f
-	keep.StaleNonVoters, keep.StaleVoters = nil, nil
+	keep.StaleNonVoters = nil
+	keep.StaleVoters = nil
 	hasLeft := func(k *autopilot.Server) bool { return k.NodeStatus == autopilot.NodeLeft }
 	keep.FailedVoters = slices.DeleteFunc(slices.Clone(f.FailedVoters), hasLeft)
 	return &keep

@@ -67,7 +67,8 @@ func (s *Store) AddNonvoter(ctx context.Context, id, address string) error {
 // Remove removes a server from the cluster, and succeeds if it is not a member.
 // It must be called on the leader. The last voter cannot be removed.
 func (s *Store) Remove(ctx context.Context, id string) error {
-	known, others := false, 0
+	known := false
+	others := 0
 	for _, m := range s.Members() {
 		switch {
 		case m.ID == id:
@@ -101,7 +102,8 @@ func (s *Store) HandOver(ctx context.Context, among ...string) error {
 	if len(voters) == 0 || (len(among) > 0 && len(named) == 0) {
 		return ErrAlone
 	}
-	answered, failed := map[string]time.Time{}, map[string]time.Time{}
+	answered := map[string]time.Time{}
+	failed := map[string]time.Time{}
 	for _, m := range voters {
 		answered[m.ID], failed[m.ID] = s.contacts.last(m.ID)
 	}

@@ -110,7 +110,9 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, response *raft
 		p.skip()
 		return nil, nil
 	}
-	p.told, p.at, p.skipped = now, time.Now(), time.Time{}
+	p.told = now
+	p.at = time.Now()
+	p.skipped = time.Time{}
 	return p.AppendPipeline.AppendEntries(args, response)
 }
 

@@ -107,7 +107,8 @@ func removable(all []candidate, id string) bool {
 
 // quorumWithout reports whether counts is true for a majority of the voters other than id.
 func quorumWithout(all []candidate, id string, counts func(candidate) bool) bool {
-	voters, counted := 0, 0
+	voters := 0
+	counted := 0
 	for _, c := range all {
 		if !c.voter || c.id == id {
 			continue

@@ -98,7 +98,8 @@ func (p *parts) Write(data []byte) (int, error) {
 			p.buf = make([]byte, 0, partSize)
 		}
 		room := min(partSize-len(p.buf), len(rest))
-		p.buf, rest = append(p.buf, rest[:room]...), rest[room:]
+		p.buf = append(p.buf, rest[:room]...)
+		rest = rest[room:]
 		if len(p.buf) == partSize {
 			if err := p.flush(); err != nil {
 				return 0, err

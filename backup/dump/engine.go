@@ -158,7 +158,8 @@ func newDriver(o Options, at Execer) (driver, error) {
 		return &mysql{tools: t}, nil
 	case "redis":
 		password, script := passwordOf(o.Command)
-		t.Password, t.passwordScript = cmp.Or(password, o.Password), script
+		t.Password = cmp.Or(password, o.Password)
+		t.passwordScript = script
 		t.Config = cmp.Or(configOf(o.Command), o.Config)
 		return &redis{t}, nil
 	}

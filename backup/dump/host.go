@@ -36,7 +36,9 @@ func (h Host) Exec(ctx context.Context, c Command) (int, error) {
 	}
 	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
 	cmd.Env = append(append([]string{"PATH=" + os.Getenv("PATH")}, h.Env...), c.Env...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Stdin, c.Stdout, c.Stderr
+	cmd.Stdin = c.Stdin
+	cmd.Stdout = c.Stdout
+	cmd.Stderr = c.Stderr
 	if c.Stdout != nil {
 		cmd.Stdout = largePipeWriter{c.Stdout}
 	}

@@ -124,11 +124,14 @@ func monitor(ctx context.Context, e driver) *Monitor {
 	var t tools
 	switch e := e.(type) {
 	case *postgres:
-		m.activity, t = pgActivity{e.Database}, e.tools
+		m.activity = pgActivity{e.Database}
+		t = e.tools
 	case *mysql:
-		m.activity, t = myActivity{}, e.tools
+		m.activity = myActivity{}
+		t = e.tools
 	case *redis:
-		m.activity, t = redisActivity{}, e.tools
+		m.activity = redisActivity{}
+		t = e.tools
 	}
 	m.open = func(ctx context.Context) *session {
 		script, args := m.look()
@@ -161,7 +164,9 @@ const (
 func (m *Monitor) start() {
 	if m.session == nil {
 		own, end := m.ctx()
-		m.session, m.end, m.untilSize = m.open(own), end, 0
+		m.session = m.open(own)
+		m.end = end
+		m.untilSize = 0
 	}
 }
 
@@ -189,11 +194,13 @@ func (m *Monitor) Look(ctx context.Context) (Activity, error) {
 		return a, err
 	}
 	if what == "all" {
-		m.size, m.maxSize = a.Size, a.MaxSize
+		m.size = a.Size
+		m.maxSize = a.MaxSize
 		m.untilSize = min(max(int(time.Since(began)/sizeCostPerPoll), minSizeEvery), maxSizeEvery)
 	}
 	m.untilSize--
-	a.Size, a.MaxSize = m.size, m.maxSize
+	a.Size = m.size
+	a.MaxSize = m.maxSize
 	return a, nil
 }
 

@@ -70,7 +70,8 @@ func (myActivity) read(lines []string) (Activity, error) {
 		}
 		switch {
 		case f.Version != "":
-			a.Version, a.Max = f.Version, f.Max
+			a.Version = f.Version
+			a.Max = f.Max
 		case f.Size != nil:
 			a.Size = *f.Size
 		case f.Replica == 1:

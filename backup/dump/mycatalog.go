@@ -124,7 +124,8 @@ func (t myTable) count() string {
 		// Only some tools preserve the timestamps of its history.
 		return fmt.Sprintf("SELECT JSON_OBJECT('name', %s, 'rows', COUNT(*), 'sum', '') FROM %s;\n", quoteMy(t.Name), from)
 	}
-	names, columns := make([]string, len(t.Columns)), make([]string, len(t.Columns))
+	names := make([]string, len(t.Columns))
+	columns := make([]string, len(t.Columns))
 	for i, c := range t.Columns {
 		names[i] = quoteName(c)
 		columns[i] = "IFNULL(CAST(" + names[i] + " AS BINARY), 'NULL')"

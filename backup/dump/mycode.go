@@ -101,7 +101,8 @@ func runAll(ctx context.Context, m *mysql, all []statement) (failed []statement,
 		failed = nil
 		for _, d := range all {
 			if _, why := m.sql(ctx, d.database, d.sql+";\n"); why != nil {
-				failed, err = append(failed, d), withoutStatement(why)
+				failed = append(failed, d)
+				err = withoutStatement(why)
 			}
 		}
 		if len(failed) == 0 {

@@ -135,7 +135,8 @@ func unqualifyTrigger(statement string) string {
 			// Old tools start a routine in the same way.
 			return statement
 		case ".":
-			database, name := tokens[i-1], tokens[i+1]
+			database := tokens[i-1]
+			name := tokens[i+1]
 			if database.start < copied {
 				// A name with three parts is invalid, which the server reports.
 				return statement

@@ -229,7 +229,8 @@ func (m *mysql) dumpOne(ctx context.Context, out *bundler, name string, c *backu
 	for _, t := range got.tables {
 		t.Database = name
 		if !exact || t.Uncounted {
-			t.Uncounted, t.Sum = true, ""
+			t.Uncounted = true
+			t.Sum = ""
 		}
 		c.Tables = append(c.Tables, t)
 	}

@@ -317,7 +317,8 @@ const pgParameters = `
 // pgRolesOf returns the server's roles as JSON, including their stored
 // passwords if the account may read them.
 func pgRolesOf(ctx context.Context, s *session, f pgServerFacts) ([]byte, error) {
-	from, parameters := "pg_roles", ""
+	from := "pg_roles"
+	parameters := ""
 	if f.Secrets {
 		from = "pg_authid"
 	}

@@ -130,10 +130,12 @@ func (p *postgres) dumpConcurrently(ctx context.Context, out *bundler, name, sna
 	for _, s := range sections {
 		all.Go(func() {
 			dump := out.stream(member(name, s.ending))
-			script, plain := pgDump, &versionless{to: dump}
+			script := pgDump
+			plain := &versionless{to: dump}
 			whole := newMarked(dump)
 			if s.versions {
-				script, whole = pgDumpPlain, newMarked(plain)
+				script = pgDumpPlain
+				whole = newMarked(plain)
 			}
 			err := p.run(ctx, script, nil, whole, append([]string{conn(name), snapshot, whole.mark}, s.args...)...)
 			if err != nil {

@@ -40,7 +40,9 @@ func pgSwap(moves []pgMove, record string) string {
 	var closing, renames strings.Builder
 	var names []string
 	for _, move := range moves {
-		loaded, live, old := quoteIdent(move.Loaded), quoteIdent(move.Live), quoteIdent(move.Old)
+		loaded := quoteIdent(move.Loaded)
+		live := quoteIdent(move.Live)
+		old := quoteIdent(move.Old)
 		names = append(names, quoteText(move.Loaded))
 		if move.Old != "" {
 			names = append(names, quoteText(move.Live))

@@ -44,7 +44,8 @@ func (f *restrictFilter) Read(p []byte) (n int, err error) {
 			f.next()
 		}
 		copied := copy(p[n:], f.pending)
-		f.pending, n = f.pending[copied:], n+copied
+		f.pending = f.pending[copied:]
+		n = n + copied
 	}
 	if len(f.pending) > 0 {
 		return n, nil
@@ -79,7 +80,9 @@ func (p *postgres) loadText(ctx context.Context, dump io.Reader, c backup.Conten
 			"update PostgreSQL to 13.22, 14.19, 15.14, 16.10, 17.6 or later", ErrNotMade)
 	}
 	facts := pgDatabase{Encoding: c.Settings["encoding"], Owner: c.Settings["owner"]}
-	facts.Row.Collate, facts.Row.Ctype, facts.Row.Limit = c.Settings["collate"], c.Settings["ctype"], -1
+	facts.Row.Collate = c.Settings["collate"]
+	facts.Row.Ctype = c.Settings["ctype"]
+	facts.Row.Limit = -1
 	if _, err := p.maintain(ctx, into, facts.create(into)); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrNotMade, into, err)
 	}

@@ -106,7 +106,8 @@ func shellWords(script string) (words []string) {
 			_, script, _ = strings.Cut(script, "\n")
 		default:
 			n := scanUntil(script, shellSeparators, false)
-			words, script = append(words, script[:n]), script[n:]
+			words = append(words, script[:n])
+			script = script[n:]
 		}
 	}
 	return words

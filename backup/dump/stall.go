@@ -110,7 +110,8 @@ func stalls(ctx context.Context, limit time.Duration, moved *atomic.Int64, worki
 		case <-ticker.C:
 		}
 		if now := moved.Load(); now != last || busy() {
-			last, quiet = now, 0
+			last = now
+			quiet = 0
 		} else {
 			quiet++
 		}

@@ -91,7 +91,8 @@ func (f *file) Append(_ context.Context, p []byte) error {
 	if err := f.synced(); err != nil {
 		return err
 	}
-	f.unsynced, f.syncing = 0, make(chan error, 1)
+	f.unsynced = 0
+	f.syncing = make(chan error, 1)
 	go func() { f.syncing <- f.Sync() }()
 	return nil
 }

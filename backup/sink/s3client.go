@@ -43,7 +43,8 @@ func (s *S3) connect(o S3Options) error {
 		HTTPClient:   countingClient{s.transport, &s.sent},
 		HTTPSignerV4: portableSigner{v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })},
 		Retryer: retry.NewStandard(func(o *retry.StandardOptions) {
-			o.MaxAttempts, o.RateLimiter = throttledAttempts, ratelimit.None
+			o.MaxAttempts = throttledAttempts
+			o.RateLimiter = ratelimit.None
 			o.Backoff = retry.BackoffDelayerFunc(s.backoff)
 			o.Retryables = append(o.Retryables, retry.RetryableHTTPStatusCode{Codes: map[int]struct{}{http.StatusTooManyRequests: {}}})
 		}),

@@ -135,7 +135,8 @@ type answer struct {
 
 // work waits for ?wait_ms= (default WAIT) and then burns ?ms= (default WORK_MS) of CPU time.
 func (s *service) work(w http.ResponseWriter, r *http.Request) {
-	want, wait := s.options.work, s.options.wait
+	want := s.options.work
+	wait := s.options.wait
 	for name, to := range map[string]*time.Duration{"ms": &want, "wait_ms": &wait} {
 		if v := r.URL.Query().Get(name); v != "" {
 			var err error
@@ -212,7 +213,9 @@ func (s *service) setFail(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	s.mu.Lock()
-	s.fail, s.owed, s.status = share, 0, status
+	s.fail = share
+	s.owed = 0
+	s.status = status
 	s.mu.Unlock()
 	w.WriteHeader(http.StatusNoContent)
 }
@@ -238,12 +241,15 @@ func (s *service) health(w http.ResponseWriter, _ *http.Request) {
 	s.mu.Lock()
 	stopping := s.stopping
 	s.mu.Unlock()
-	code, status := http.StatusOK, "healthy"
+	code := http.StatusOK
+	status := "healthy"
 	switch {
 	case stopping:
-		code, status = http.StatusServiceUnavailable, "stopping"
+		code = http.StatusServiceUnavailable
+		status = "stopping"
 	case s.sick.Load():
-		code, status = http.StatusServiceUnavailable, "sick"
+		code = http.StatusServiceUnavailable
+		status = "sick"
 	}
 	reply(w, code, map[string]string{"status": status, "instance": s.options.instance})
 }

@@ -49,7 +49,8 @@ func (b Bases) Apply(o *build.Options) error {
 }
 
 func (b Bases) rewrite(text string, args map[string]string) string {
-	globals, stages := map[string]string{}, map[string]bool{}
+	globals := map[string]string{}
+	stages := map[string]bool{}
 	replace := func(reference string) string {
 		name := expand(reference, globals)
 		if stages[strings.ToLower(name)] {

@@ -102,7 +102,8 @@ func (l *Load) send(ctx context.Context, r request, due time.Time) result {
 	deadline := time.Now().Add(l.options.Timeout)
 	c, err := l.connection(ctx, r.fresh, deadline)
 	if err != nil {
-		res.outcome, res.end = failedFresh, time.Now()
+		res.outcome = failedFresh
+		res.end = time.Now()
 		if timedOutBy(err) {
 			res.outcome = timedOut
 		}

@@ -144,9 +144,11 @@ func Format(n int64) string {
 	if n < unit {
 		return fmt.Sprintf("%d B", n)
 	}
-	size, prefixes := float64(n)/unit, "KMGTP"
+	size := float64(n) / unit
+	prefixes := "KMGTP"
 	for size >= unit && len(prefixes) > 1 {
-		size, prefixes = size/unit, prefixes[1:]
+		size = size / unit
+		prefixes = prefixes[1:]
 	}
 	return fmt.Sprintf("%.1f %ciB", size, prefixes[0])
 }

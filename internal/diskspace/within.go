@@ -71,7 +71,8 @@ func WithinLag(ctx context.Context, disks []Disk, need int64, lag time.Duration,
 	watching.Wait()
 	if full, ok := errors.AsType[*Error](context.Cause(watched)); ok && err != nil && ctx.Err() == nil {
 		// Another attempt is futile unless it has clearly more room.
-		full.Spare, full.Needs = initial, initial+initial/4
+		full.Spare = initial
+		full.Needs = initial + initial/4
 		return full
 	}
 	return err
@@ -89,7 +90,9 @@ func watch(ctx context.Context, measure Disk, lag time.Duration) error {
 		if err != nil {
 			u = Usage{}
 		} else if passed := time.Since(since); passed >= time.Second {
-			rate, earlier, since = float64(earlier.Free-u.Free)/passed.Seconds(), u, time.Now()
+			rate = float64(earlier.Free-u.Free) / passed.Seconds()
+			earlier = u
+			since = time.Now()
 		}
 		if err := u.Check(int64(rate*lag.Seconds()) - u.reserve()/2); err != nil {
 			return err
@@ -110,7 +113,8 @@ func spareOf(disks []Disk, need int64) (total int64, err error) {
 	for _, measure := range disks {
 		u, err := measure()
 		if errors.Is(err, fs.ErrPermission) {
-			u, err = Usage{}, nil
+			u = Usage{}
+			err = nil
 		}
 		if err == nil && u.Spare() == 0 {
 			err = u.Check(need)

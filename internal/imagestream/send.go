@@ -93,7 +93,8 @@ func Open(archive *io.SectionReader) (*Image, error) {
 type entries map[string]*io.SectionReader
 
 func index(archive *io.SectionReader) (entries, error) {
-	files, links := entries{}, map[string]string{}
+	files := entries{}
+	links := map[string]string{}
 	for in := tar.NewReader(archive); ; {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {

@@ -121,7 +121,9 @@ func (r *Rig) Start(ctx context.Context) error {
 		"--nginx-challenge", "127.0.0.1:0",
 		"--nginx-status", r.Status,
 	}, r.Flags...)...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = r.log, r.log, append(os.Environ(), r.Env...)
+	cmd.Stdout = r.log
+	cmd.Stderr = r.log
+	cmd.Env = append(os.Environ(), r.Env...)
 	// The daemon must not outlive a killed rig. It gets its own process group,
 	// so that an interrupt at the terminal does not stop it before the rig is
 	// done with it.
@@ -129,7 +131,8 @@ func (r *Rig) Start(ctx context.Context) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the daemon: %w", err)
 	}
-	r.daemon, r.ended = cmd, make(chan error, 1)
+	r.daemon = cmd
+	r.ended = make(chan error, 1)
 	go func(ended chan<- error) { ended <- cmd.Wait() }(r.ended)
 	return wait.Poll(ctx, "start the daemon", func(ctx context.Context) error {
 		select {

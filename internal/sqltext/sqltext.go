@@ -80,7 +80,8 @@ func commentLength(sql string) int {
 	for n, depth := 0, 0; n+2 <= len(sql); {
 		switch sql[n : n+2] {
 		case "/*":
-			n, depth = n+2, depth+1
+			n = n + 2
+			depth = depth + 1
 		case "*/":
 			if n, depth = n+2, depth-1; depth == 0 {
 				return n

@@ -23,7 +23,8 @@ func PHP(t testing.TB, settings string) string {
 	if len(found) == 0 {
 		Missing(t, "php-fpm")
 	}
-	dir, address := t.TempDir(), FreeAddress(t)
+	dir := t.TempDir()
+	address := FreeAddress(t)
 	WriteFiles(t, dir, map[string]string{"fpm.conf": "[global]\nerror_log = " + dir + "/log\n[www]\nlisten = " + address +
 		"\npm = static\npm.max_children = 2\n" + settings + "\n"})
 	serve(t, address, found[0], "--nodaemonize", "--force-stderr", "--no-php-ini", "--allow-to-run-as-root", "--fpm-config", dir+"/fpm.conf")
@@ -34,7 +35,8 @@ func PHP(t testing.TB, settings string) string {
 // address of its uwsgi socket.
 func UWSGI(t testing.TB, source string) string {
 	t.Helper()
-	dir, address := t.TempDir(), FreeAddress(t)
+	dir := t.TempDir()
+	address := FreeAddress(t)
 	WriteFiles(t, dir, map[string]string{"app.py": source})
 	serve(t, address, Tool(t, "uwsgi_python3"), "--socket", address, "--wsgi-file", dir+"/app.py")
 	return address
@@ -56,7 +58,9 @@ func serve(t testing.TB, address, program string, args ...string) {
 	t.Helper()
 	var output Log
 	cmd := exec.Command(program, args...)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &output, &output, time.Second
+	cmd.Stdout = &output
+	cmd.Stderr = &output
+	cmd.WaitDelay = time.Second
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -75,7 +75,10 @@ func Every(pause time.Duration) Option { return Backoff(pause, pause) }
 // waited so far, up to longest. The default is 10 to 250 ms. The pause grows
 // because checks take CPU from what they wait for.
 func Backoff(shortest, longest time.Duration) Option {
-	return func(s *settings) { s.shortest, s.longest = shortest, longest }
+	return func(s *settings) {
+		s.shortest = shortest
+		s.longest = longest
+	}
 }
 
 // TB is the part of testing.TB that a wait needs.
@@ -132,7 +135,8 @@ func Poll(parent context.Context, what string, check Check, options ...Option) e
 		select {
 		case err, returned = <-result:
 		case <-time.After(grace):
-			err, returned = p.after(errors.New("the check is blocked")), true
+			err = p.after(errors.New("the check is blocked"))
+			returned = true
 		}
 	}
 	if !returned {

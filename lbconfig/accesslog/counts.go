@@ -135,7 +135,9 @@ func (c *Counts) Merge(o Counts) {
 	if len(o.Fine) > 0 {
 		c.Fine = slices.Clone(c.Fine)
 	}
-	o.Clients, o.Buckets, o.Abandoned = nil, nil, nil
+	o.Clients = nil
+	o.Buckets = nil
+	o.Abandoned = nil
 	c.Absorb(o)
 }
 
@@ -210,7 +212,8 @@ func (c Counts) Timed() (n uint64) {
 // Quantile returns the upper bound and index of the bucket that contains the
 // given quantile, or 0 and -1 if there are no attempts.
 func (c Counts) Quantile(share float64) (within time.Duration, n int) {
-	all, sum := c.Timed(), uint64(0)
+	all := c.Timed()
+	sum := uint64(0)
 	if all == 0 {
 		return 0, -1
 	}

@@ -78,7 +78,8 @@ type span struct{ from, to, count float64 }
 // spans divides bucket n, which must not be the last one, into its parts. Attempts that
 // c.Fine does not cover are spread evenly over the bucket.
 func (c Counts) spans(n int) (all [Parts]span) {
-	from, to := 0.0, float64(Bound(n))
+	from := 0.0
+	to := float64(Bound(n))
 	if n > 0 {
 		from = float64(Bound(n - 1))
 	}
@@ -91,7 +92,8 @@ func (c Counts) spans(n int) (all [Parts]span) {
 	edge := from
 	for part := range all {
 		s := &all[part]
-		s.from, s.to = edge, to*math.Pow(math.Sqrt2, float64(part+1-Parts)/Parts)
+		s.from = edge
+		s.to = to * math.Pow(math.Sqrt2, float64(part+1-Parts)/Parts)
 		s.count += float64(rest) * (s.to - s.from) / (to - from)
 		edge = s.to
 	}
@@ -108,7 +110,8 @@ func (c Counts) within(n int, rank float64) time.Duration {
 		if rank <= s.count {
 			return time.Duration(math.Round(s.from + max(0, rank)/s.count*(s.to-s.from)))
 		}
-		rank, last = rank-s.count, s
+		rank = rank - s.count
+		last = s
 	}
 	return time.Duration(math.Round(last.to))
 }

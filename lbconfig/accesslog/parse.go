@@ -94,7 +94,8 @@ func Parse(line []byte) iter.Seq[Attempt] {
 			a, ok := attempt(at, code, seconds)
 			a.Client = client
 			if a.Status == 404 {
-				ok, missing = missing, false
+				ok = missing
+				missing = false
 			}
 			if ok && !yield(a) {
 				return

@@ -64,7 +64,9 @@ func (f *File) open() error {
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
-	f.file, f.at, f.rest = file, 0, nil
+	f.file = file
+	f.at = 0
+	f.rest = nil
 	if !begun {
 		if f.at, err = file.Seek(0, io.SeekEnd); err != nil {
 			return errors.Join(fmt.Errorf("open log: %w", err), f.Close())
@@ -98,9 +100,11 @@ func (f *File) take(each func([]byte) error) error {
 	}
 	switch size := info.Size(); {
 	case size < f.at:
-		f.at, f.rest = 0, nil
+		f.at = 0
+		f.rest = nil
 	case f.Most > 0 && size-f.at > f.Most:
-		f.at, f.rest = size-f.Most, nil
+		f.at = size - f.Most
+		f.rest = nil
 	}
 	if f.buf == nil {
 		f.buf = make([]byte, block)

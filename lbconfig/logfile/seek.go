@@ -39,7 +39,8 @@ func (f *File) Last(most int, keep func(line []byte) (accept, more bool)) ([]str
 		}
 		if end == whole {
 			cut := bytes.LastIndexByte(data, '\n') + 1
-			f.rest, data = slices.Clone(data[cut:]), data[:cut]
+			f.rest = slices.Clone(data[cut:])
+			data = data[:cut]
 		}
 		data = append(data, rest...)
 		end = begin

@@ -124,7 +124,8 @@ func (a *Applier) apply(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outc
 	}
 	outcome, err := r.run(ctx)
 	outcome.Rejected = r.rejected
-	outcome.Answered, outcome.Settled = since(start, r.answered), since(start, r.settled)
+	outcome.Answered = since(start, r.answered)
+	outcome.Settled = since(start, r.settled)
 	if err != nil {
 		return outcome, fmt.Errorf("configuring nginx: %w", err)
 	}

@@ -96,7 +96,9 @@ func (a *Applier) relisten(ctx context.Context, cfg lbconfig.Config) (lbconfig.O
 	a.unreachable = wanted
 	a.relistening.fail(relistenRetryDelay)
 	back := cfg
-	back.Listen, back.ListenTLS, back.IPv6 = plain, tls, false
+	back.Listen = plain
+	back.ListenTLS = tls
+	back.IPv6 = false
 	outcome, failed := a.applyForVersion(ctx, back)
 	return outcome, errors.Join(err, failed)
 }

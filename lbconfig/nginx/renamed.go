@@ -12,7 +12,8 @@ import (
 // lacks, limited to the servers that another site has taken over. A new list takes effect
 // before the reload, so until then nginx still looks up a renamed site by its old name.
 func withRenamedSites(cfg lbconfig.Config, last []byte) lbconfig.Config {
-	names, addresses := map[string]bool{}, map[string]bool{}
+	names := map[string]bool{}
+	addresses := map[string]bool{}
 	for _, site := range cfg.Sites {
 		names[site.Service] = true
 		for _, s := range site.Servers {

@@ -54,7 +54,8 @@ func (a *Applier) begin(ctx context.Context, cfg lbconfig.Config) (*round, error
 		r.serving = n
 	} else {
 		// The next nginx to start may be a different version.
-		a.version, a.testsOlder = version{}, false
+		a.version = version{}
+		a.testsOlder = false
 	}
 	a.detectVersion(ctx)
 	r.cfg = a.withVersionFeatures(r.cfg)
@@ -105,7 +106,8 @@ func (r *round) render() error {
 			r.want.files[name] = last
 		}
 	}
-	cfg.Generation, cfg.Sites = r.live.number, nil
+	cfg.Generation = r.live.number
+	cfg.Sites = nil
 	common, err := lbconfig.Render(cfg)
 	if err != nil {
 		return err

@@ -51,7 +51,8 @@ func (w walker) walk(file string, blocks []string, depth int) bool {
 			if slices.Equal(blocks, w.path) && len(words) > 0 && !w.yield(words) {
 				return false
 			}
-			blocks, words = append(blocks, strings.Join(words, " ")), nil
+			blocks = append(blocks, strings.Join(words, " "))
+			words = nil
 		case plain && word == "}":
 			if words = nil; len(blocks) > outer {
 				blocks = blocks[:len(blocks)-1]
@@ -149,9 +150,11 @@ func skipLua(text string) string {
 		case c == '}' && depth == 0:
 			return text
 		case c == '}':
-			depth, text = depth-1, text[1:]
+			depth = depth - 1
+			text = text[1:]
 		case c == '{':
-			depth, text = depth+1, text[1:]
+			depth = depth + 1
+			text = text[1:]
 		default:
 			text = text[1:]
 		}

@@ -150,7 +150,8 @@ func (s store) replace(file string, data []byte) error {
 // swap replaces a file atomically, first flushing it with sync. If sync is nil,
 // the file may be empty after a power loss until keep is called.
 func (s store) swap(file string, data []byte, sync func(name string) error) error {
-	next, mode := file+".next", s.mode(filepath.Base(file))
+	next := file + ".next"
+	mode := s.mode(filepath.Base(file))
 	err := os.MkdirAll(s.root, 0o755)
 	if err == nil {
 		err = os.WriteFile(next, data, mode)

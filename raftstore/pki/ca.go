@@ -70,7 +70,8 @@ func (a Authority) Issue(request []byte, id, host string, now time.Time) ([]byte
 // days. Other servers do not accept it as a server's identity.
 func (a Authority) IssueNames(request []byte, names []string, addresses []net.IP, now time.Time) ([]byte, error) {
 	return a.sign(request, now, func(t, _ *x509.Certificate) {
-		t.DNSNames, t.IPAddresses = names, addresses
+		t.DNSNames = names
+		t.IPAddresses = addresses
 		t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	})
 }

@@ -121,7 +121,8 @@ func LoadIdentity(dir string) (Identity, error) {
 		case b.kind == "PRIVATE KEY":
 			i.Key = b.text
 		case b.kind == "CERTIFICATE" && certs == 0:
-			i.Cert, certs = b.text, 1
+			i.Cert = b.text
+			certs = 1
 		case b.kind == "CERTIFICATE":
 			i.CA = b.text
 		}

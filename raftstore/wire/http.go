@@ -37,7 +37,9 @@ func (w *Wire) Serve(ctx context.Context, rpc, join http.Handler) error {
 	forServers := w.server(rpc)
 	forServers.IdleTimeout = idleFor
 	forJoining := w.server(join)
-	forJoining.ReadTimeout, forJoining.WriteTimeout, forJoining.IdleTimeout = joinReadWithin, joinWriteWithin, joinIdleFor
+	forJoining.ReadTimeout = joinReadWithin
+	forJoining.WriteTimeout = joinWriteWithin
+	forJoining.IdleTimeout = joinIdleFor
 	forJoining.ConnState = limitConns(maxJoining, maxJoiningEach)
 
 	g, ctx := errgroup.WithContext(ctx)
@@ -82,7 +84,8 @@ func (w *Wire) server(h http.Handler) *http.Server {
 // a per-address limit.
 func limitConns(most, mostEach int) func(net.Conn, http.ConnState) {
 	var mu sync.Mutex
-	open, each := map[net.Conn]string{}, map[string]int{}
+	open := map[net.Conn]string{}
+	each := map[string]int{}
 	return func(c net.Conn, s http.ConnState) {
 		mu.Lock()
 		from, counted := open[c]

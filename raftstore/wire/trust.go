@@ -55,7 +55,10 @@ func (t *trust) server(o Options) *tls.Config {
 			}, nil
 		case slices.Equal(hello.SupportedProtos, []string{protoJoin}):
 			open := conf.Clone()
-			open.GetConfigForClient, open.ClientAuth, open.ClientCAs, open.VerifyConnection = nil, tls.NoClientCert, nil, nil
+			open.GetConfigForClient = nil
+			open.ClientAuth = tls.NoClientCert
+			open.ClientCAs = nil
+			open.VerifyConnection = nil
 			open.NextProtos = []string{protoJoin}
 			return open, nil
 		case !slices.ContainsFunc(hello.SupportedProtos, func(p string) bool { return p == protoRaft || p == protoRPC }):
@@ -169,5 +172,6 @@ func (s *strangers) turnedAway(from net.Addr, err error) {
 		return
 	}
 	s.log.Info("refused a connection", "from", from, "err", err, "since_last_told", s.count)
-	s.count, s.told = 0, time.Now()
+	s.count = 0
+	s.told = time.Now()
 }

@@ -104,7 +104,9 @@ func Listen(o Options) (*Wire, error) {
 	if w.listener, err = net.Listen("tcp", o.Listen); err != nil {
 		return nil, fmt.Errorf("wire: %w", err)
 	}
-	w.raft, w.rpc, w.join = newQueue(advertise), newQueue(advertise), newQueue(advertise)
+	w.raft = newQueue(advertise)
+	w.rpc = newQueue(advertise)
+	w.join = newQueue(advertise)
 	w.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream{w.raft, w}, MaxPool: 3, Timeout: raftTimeout, Logger: raftlog.New(o.Log),
 	})

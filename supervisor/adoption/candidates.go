@@ -144,7 +144,8 @@ func (a *Candidates) candidate(ctx context.Context, c state.Cluster, h state.Hos
 	k := Judge(c, h, s, f)
 	for i := range c.Instances.Values() {
 		if i.Container == f.ID {
-			k.Adopted, k.Cannot = i.Name, ""
+			k.Adopted = i.Name
+			k.Cannot = ""
 			return k, nil
 		}
 	}

@@ -147,7 +147,8 @@ func (d *Discovery) present(found []Found, now time.Time) []state.Foreign {
 	for _, f := range found {
 		last, known := d.ran[f.Container]
 		if f.Running {
-			last, known = now, true
+			last = now
+			known = true
 		}
 		if known {
 			ran[f.Container] = last

@@ -186,7 +186,8 @@ func mebibytes(n int64) string {
 // variables names the environment variables that are missing, extra or
 // different. Variables from the image count as present in both.
 func variables(file []string, f Foreign) []string {
-	want, image := environment(file), environment(f.FromImage.Environment)
+	want := environment(file)
+	image := environment(f.FromImage.Environment)
 	have := environment(f.Own.Environment)
 	var missing, other, more []string
 	for _, name := range slices.Sorted(maps.Keys(want)) {

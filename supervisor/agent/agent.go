@@ -241,12 +241,15 @@ func (a *Agent) poke() {
 // watch keeps the view up to date. Docker may restart at any time.
 func (a *Agent) watch(ctx context.Context) error {
 	const shortest, longest = 100 * time.Millisecond, time.Second
-	failures, lastError := 0, ""
+	failures := 0
+	lastError := ""
 	for {
 		connected := false
 		err := a.Engine.Watch(ctx, func(e Event) {
 			if e.Kind == Connected {
-				failures, lastError, connected = 0, "", true
+				failures = 0
+				lastError = ""
+				connected = true
 				a.outage.end()
 				a.view.watch(time.Now())
 				if err := a.relist(ctx); err != nil {

@@ -204,7 +204,8 @@ func diffOne(want state.Cluster, here Local, i state.Instance, c Container, exis
 	case i.Phase == state.Done:
 		return op, false
 	case !exists:
-		op.Kind, op.Why = OpFail, "its container was removed outside supervisord"
+		op.Kind = OpFail
+		op.Why = "its container was removed outside supervisord"
 		return op, true
 	case c.Running:
 		return diffRunning(want, here, op)
@@ -218,7 +219,8 @@ func diffOne(want state.Cluster, here Local, i state.Instance, c Container, exis
 
 // diffRunning is diffOne for a starting, ready or parked instance whose container is running.
 func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
-	i, c := op.Instance, op.Container
+	i := op.Instance
+	c := op.Container
 	found := healthFinding(here, c)
 	turnedUnhealthy := found.Why != "" && i.Unhealthy == ""
 	recovered := found.Why == "" && i.Unhealthy != "" && here.Healthy[i.ID]
@@ -227,7 +229,9 @@ func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
 		op.Kind = OpInspect
 	case here.detached(i, c):
 		// Like a manual stop, this does not count against the sidecar.
-		op.Kind, op.Why, op.Container.Stopped = OpFail, ownerRestarted, true
+		op.Kind = OpFail
+		op.Why = ownerRestarted
+		op.Container.Stopped = true
 	case hooks.AwaitsPostStart(want, i):
 		op.Kind = OpPostStart
 	case i.Returning():
@@ -240,7 +244,9 @@ func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
 	case i.Resizing && want.Spec.Services[i.Service].Hash == i.Revision:
 		op.Kind = OpRelimit
 	case i.Phase == state.Ready && i.Role != state.RoleJob && (turnedUnhealthy || recovered):
-		op.Kind, op.Why, op.Slow = OpHealth, found.Why, found.Slow
+		op.Kind = OpHealth
+		op.Why = found.Why
+		op.Slow = found.Slow
 	}
 	return op, op.Kind != ""
 }
@@ -251,7 +257,8 @@ func diffLeaving(want state.Cluster, here Local, op Op) (Op, bool) {
 	if reuse, due, kept := diffReusable(want, here, op); kept {
 		return reuse, due
 	}
-	i, c := op.Instance, op.Container
+	i := op.Instance
+	c := op.Container
 	op.End = drainEnd(want, here, i)
 	if i.Reserve && c.Running {
 		return op, false
@@ -276,7 +283,8 @@ func (o *Op) begin(want state.Cluster, exists bool) {
 	case !exists, !c.Running && c.StartedAt.IsZero():
 		// A container that was created but never started is left over from an
 		// interrupted launch. The next launch removes it.
-		o.Kind, o.Container = OpLaunch, Container{}
+		o.Kind = OpLaunch
+		o.Container = Container{}
 	case c.Running:
 		o.Kind = OpAdopt
 	default:
@@ -360,10 +368,12 @@ func diffPartitioned(want state.Cluster, here Local) []Op {
 			ops = append(ops, op)
 		case here.awaitsOwner(i):
 		case c.Running && here.CutOff >= reviveAfter && here.detached(i, c):
-			op.Kind, op.Why = OpRevive, ownerRestarted
+			op.Kind = OpRevive
+			op.Why = ownerRestarted
 			ops = append(ops, op)
 		case !c.Running && here.CutOff >= reviveAfter && !isJobRun(want, i) && !completed(want, i, c) && !mayBeReplaced(want, i):
-			op.Kind, op.Why = OpRevive, exitReason(c)
+			op.Kind = OpRevive
+			op.Why = exitReason(c)
 			ops = append(ops, op)
 		}
 	}

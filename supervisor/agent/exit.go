@@ -22,7 +22,8 @@ const cancellationDelay = 2 * time.Second
 // read from the container in the state. That report resets the uptime, so a worker that ran for long
 // skips the report. Otherwise the worker would be treated as a one-shot command.
 func (a *Agent) reportCompletion(ctx context.Context, c state.Cluster, op Op) error {
-	i, k := op.Instance, op.Container
+	i := op.Instance
+	k := op.Container
 	if i.Phase == state.Assigned && (isJobRun(c, i) || k.EndedAt.Sub(k.StartedAt) < usefulRun) {
 		if err := a.report(ctx, observed(i, state.Starting, k)); err != nil {
 			return err
@@ -50,7 +51,8 @@ func (a *Agent) reportExit(ctx context.Context, c state.Cluster, op Op) error {
 
 // exitReport returns the command that reports an OpFail.
 func exitReport(c state.Cluster, op Op) state.Command {
-	i, k := op.Instance, op.Container
+	i := op.Instance
+	k := op.Container
 	stopped := k.Stopped || k.Unseen
 	clean := !stopped && !k.Running && k.ExitCode == 0 && !k.OOMKilled && !k.StartedAt.IsZero()
 	served := i.Phase == state.Ready && i.Unhealthy == "" && (i.Role == state.RoleServing || i.Role == state.RoleCanary)

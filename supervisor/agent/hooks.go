@@ -56,9 +56,11 @@ func (a *Agent) postStart(ctx context.Context, c state.Cluster, op Op) error {
 // code alone. A stateful instance may be initializing its data, so its hook has no timeout, and is retried until
 // it has failed in a healthy instance after the timeout.
 func (a *Agent) runPostStart(ctx context.Context, c state.Cluster, op Op) (state.Command, error) {
-	i, s := op.Instance, definitionOf(c, op.Instance, op.Container)
+	i := op.Instance
+	s := definitionOf(c, op.Instance, op.Container)
 	list := hooks.Exec(a.RunHook).PostStart(s, op.Container.ID)
-	patient, due := c.HoldsData(i) && !s.Once(), time.Now().Add(list.Timeout)
+	patient := c.HoldsData(i) && !s.Once()
+	due := time.Now().Add(list.Timeout)
 	if patient {
 		limit := list.Timeout
 		list.Timeout = 0

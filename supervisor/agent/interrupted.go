@@ -29,7 +29,8 @@ const (
 
 // stopAndReport stops an instance, and records an event if that has interrupted any work.
 func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error {
-	i, k := op.Instance, op.Container
+	i := op.Instance
+	k := op.Container
 	// A sidecar has the sockets of its owner, and the connections to a database are mostly idle.
 	if a.Work == nil || k.PID == 0 || i.Owner != "" || definitionOf(c, i, k).Database != nil {
 		return a.stop(ctx, c, op, func() {})

@@ -202,7 +202,8 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 	// Use this host's clock, because the times in the state come from another
 	// host.
 	deadline := time.Now().Add(limit)
-	began, slow := time.Now(), false
+	began := time.Now()
+	slow := false
 	cluster, _ := a.Replica.Current()
 	waking := cluster.Waking(i.Service)
 	var warming warmUp
@@ -304,7 +305,9 @@ func (a *Agent) monitorReady(ctx context.Context, s state.Service, i state.Insta
 	if s.Ingress != nil {
 		h = s.Ingress.Health
 	}
-	every, fall, rise := cmp.Or(h.Every, steadyEvery), cmp.Or(h.Fall, defaultFall), cmp.Or(h.Rise, defaultRise)
+	every := cmp.Or(h.Every, steadyEvery)
+	fall := cmp.Or(h.Fall, defaultFall)
+	rise := cmp.Or(h.Rise, defaultRise)
 	wake, forget := a.suspects.of(i.ID)
 	defer forget()
 	verdict := tally{fall: fall, rise: rise, unhealthy: i.Unhealthy != ""}
@@ -397,7 +400,8 @@ func (t *tally) take(passed bool) {
 		enough = t.rise
 	}
 	if t.against >= enough {
-		t.unhealthy, t.against = !t.unhealthy, 0
+		t.unhealthy = !t.unhealthy
+		t.against = 0
 	}
 }
 

@@ -39,7 +39,8 @@ func (o *outage) begin(connected bool, now time.Time) {
 func (o *outage) end() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.since, o.refused = time.Time{}, false
+	o.since = time.Time{}
+	o.refused = false
 }
 
 // on reports whether Docker is unreachable.

@@ -166,7 +166,8 @@ func (r *reacher) note(rounds ...map[string]error) bool {
 		}
 	}
 	changed := !maps.Equal(out, r.out)
-	r.failed, r.out = failed, out
+	r.failed = failed
+	r.out = out
 	return changed
 }
 

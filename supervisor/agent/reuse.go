@@ -14,7 +14,8 @@ const returnTimeout = 15 * time.Second
 // diffReusable returns the operation on an instance that failed with the loss of this host, and whether
 // it is due. kept is false if the instance must be removed.
 func diffReusable(want state.Cluster, here Local, op Op) (reuse Op, due, kept bool) {
-	i, c := op.Instance, op.Container
+	i := op.Instance
+	c := op.Container
 	switch {
 	case !i.Reusable || !c.Running || c.Paused || c.ID != i.Container:
 		return op, false, false

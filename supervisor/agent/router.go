@@ -145,7 +145,9 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		if out.Reloaded {
 			r.at = time.Now()
 		}
-		r.applied, r.known, r.rejected = cfg, true, redact.Rejections(c, out.Rejected)
+		r.applied = cfg
+		r.known = true
+		r.rejected = redact.Rejections(c, out.Rejected)
 	}
 	err = r.confirm(ctx, c)
 	return r.leavers.wait(wait), err

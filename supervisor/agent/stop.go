@@ -27,7 +27,8 @@ func definitionOf(c state.Cluster, i state.Instance, k Container) state.Service 
 		return own
 	}
 	s, _ := c.Service(i.Service)
-	s.Container.StopGrace, s.ExplicitGrace = max(s.GracePeriod(), k.StopGrace), true
+	s.Container.StopGrace = max(s.GracePeriod(), k.StopGrace)
+	s.ExplicitGrace = true
 	return s
 }
 

@@ -157,7 +157,10 @@ func stopSignalWindow(c Container) time.Duration {
 func (v *view) withEnd(c Container) Container {
 	at, told := v.signals[c.ID]
 	if end, ended := v.ends[c.ID]; ended {
-		c.Running, c.PID, c.ExitCode, c.EndedAt = false, 0, end.ExitCode, end.At
+		c.Running = false
+		c.PID = 0
+		c.ExitCode = end.ExitCode
+		c.EndedAt = end.At
 		c.OOMKilled = c.OOMKilled || v.ooms[c.ID]
 		c.Stopped = told && end.At.Sub(at) < stopSignalWindow(c)
 		c.Exited = !c.Stopped
@@ -213,7 +216,9 @@ func (v *view) event(e Event, now time.Time) {
 		delete(v.ooms, e.Container)
 		delete(v.signals, e.Container)
 		if known && !c.Running {
-			c.Running, c.Paused, c.PID = true, false, 0
+			c.Running = true
+			c.Paused = false
+			c.PID = 0
 			if c.Health != HealthNone {
 				c.Health = HealthStarting
 			}

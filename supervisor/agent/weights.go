@@ -47,7 +47,8 @@ func weigh(all []served, share float64, scale int) {
 	if plain && (canaries == 0 || stable == 0) {
 		return
 	}
-	of, canary := scale, scale
+	of := scale
+	canary := scale
 	if canaries > 0 && stable > 0 {
 		// Some of the canary's instances may be starting, or have no room.
 		share = min(share, float64(canaries)/float64(len(all)))

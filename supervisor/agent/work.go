@@ -234,7 +234,8 @@ func (a *Agent) ensure(ctx context.Context, c state.Cluster, s state.Service, i 
 // Each has its newest settings, because two revisions must not take turns changing it.
 func fallbackResources(c state.Cluster, s state.Service) state.Spec {
 	spec := c.Spec
-	spec.Networks, spec.Volumes = map[string]state.Network{}, map[string]state.Volume{}
+	spec.Networks = map[string]state.Network{}
+	spec.Volumes = map[string]state.Volume{}
 	for r := range c.Releases.Values() {
 		for _, n := range r.Spec.Networks {
 			if slices.ContainsFunc(s.Container.Networks, func(a state.Attachment) bool { return a.Network == n.Name }) {
@@ -258,7 +259,8 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 		Cluster: c.ID, Instance: i.ID, Name: i.Name, Service: i.Service, Revision: i.Revision,
 		Spec: priority.Container(c, s), Project: c.Spec.Project, OwnsData: s.Stateful || (s.Global && s.Update.StopFirst),
 	}
-	l.SideProject, l.Once = s.Project, isMigration(c, i)
+	l.SideProject = s.Project
+	l.Once = isMigration(c, i)
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
 		l.Limits = p.Standby.Limits
@@ -269,7 +271,8 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	if s.Ingress == nil {
 		return a.Engine.Launch(ctx, l)
 	}
-	l.ContainerPort, l.HostIP = s.Ingress.Port, a.Address
+	l.ContainerPort = s.Ingress.Port
+	l.HostIP = a.Address
 	// Another program may take the port before Docker binds it, so try the next
 	// port.
 	const attempts = 100

@@ -17,7 +17,8 @@ func withZone(cfg lbconfig.Config, c state.Cluster, host string) lbconfig.Config
 	if zone == "" {
 		return cfg
 	}
-	near, elsewhere := map[string]bool{}, false
+	near := map[string]bool{}
+	elsewhere := false
 	for i := range c.Instances.Values() {
 		if zoneOf(i.Host) != zone {
 			elsewhere = true

@@ -205,7 +205,11 @@ func (s *server) revokeAccessToken(r *http.Request) (any, error) {
 // changesOnlyImages reports whether a deploy sets only the fields that the deploy role
 // may set. Fields that are added to Deploy require the admin role until they are listed here.
 func changesOnlyImages(d Deploy) bool {
-	d.Images, d.Only, d.Pull, d.By, d.Canary = nil, false, false, "", 0
+	d.Images = nil
+	d.Only = false
+	d.Pull = false
+	d.By = ""
+	d.Canary = 0
 	return reflect.ValueOf(d).IsZero()
 }
 

@@ -62,12 +62,15 @@ func (s *server) auditTrail(r *http.Request) (any, error) {
 	if s.Audit != nil {
 		pending = s.Audit.Pending()
 	}
-	v, who := s.view(r), r.URL.Query().Get("who")
-	entries, seen := []state.AuditEntry{}, map[string]bool{}
+	v := s.view(r)
+	who := r.URL.Query().Get("who")
+	entries := []state.AuditEntry{}
+	seen := map[string]bool{}
 	for _, e := range slices.Concat(slices.Collect(v.Access.Audit.Values()), pending, fileEdits(v.Cluster)) {
 		name := strings.TrimSuffix(e.Who, viaBrowser)
 		if !seen[e.ID] && !e.At.Before(since) && (who == "" || who == e.Who || who == name || "token "+who == name) {
-			entries, seen[e.ID] = append(entries, e), true
+			entries = append(entries, e)
+			seen[e.ID] = true
 		}
 	}
 	slices.SortStableFunc(entries, func(a, b state.AuditEntry) int { return a.At.Compare(b.At) })
@@ -284,7 +287,8 @@ func (c *caller) attribute(claim string) string {
 		return claim
 	}
 	parts := byClaim.FindStringSubmatch(claim)
-	action, who := parts[1], parts[2]
+	action := parts[1]
+	who := parts[2]
 	if who == "" || who == c.name || (who == "the web UI" && c.kind == kindSession) || numberedUser.MatchString(who) {
 		return action + c.name
 	}

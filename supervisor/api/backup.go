@@ -171,13 +171,16 @@ func (v view) backupStatus(name string) *BackupStatus {
 		out.PruningHeldBy = r.ID
 	}
 	if out.Continuous = v.continuousBackup(name); b == nil {
-		out.Next, out.NextDrill = time.Time{}, time.Time{}
+		out.Next = time.Time{}
+		out.NextDrill = time.Time{}
 		if out.Count == 0 && out.Continuous == nil {
 			return nil
 		}
 		return out
 	}
-	out.Engine, out.Scheduled, out.Verified = b.Engine, b.Schedule != "", b.Verify != ""
+	out.Engine = b.Engine
+	out.Scheduled = b.Schedule != ""
+	out.Verified = b.Verify != ""
 	if p, ok := v.symptoms().Backup(name); ok {
 		out.Problem = v.about(name, p.Summary)
 	} else if out.Continuous != nil {
@@ -404,9 +407,11 @@ func (m metrics) backups() {
 		m.counter("backup_failures_total", "Failed backups of a service.", float64(b.Failed), l...)
 		m.gauge("backup_failure_streak", "Consecutive failed backups of a service.", float64(line.Backup.Count), l...)
 		m.gauge("backup_drill_failure_streak", "Consecutive failed restore tests of a service.", float64(line.Drill.Count), l...)
-		known, seconds := time.Time{}, 0.0
+		known := time.Time{}
+		seconds := 0.0
 		if b.KnownToRestore != nil {
-			known, seconds = b.KnownToRestore.Began, b.KnownToRestore.DrillSeconds
+			known = b.KnownToRestore.Began
+			seconds = b.KnownToRestore.DrillSeconds
 		}
 		m.gauge("backup_known_to_restore_timestamp_seconds",
 			"Unix time of the newest backup that passed a restore test; 0 if none.", unix(known), l...)
@@ -492,7 +497,8 @@ func (v view) databases() []Database {
 
 func withoutClients(all []Database) []Database {
 	for n := range all {
-		all[n].Clients, all[n].SlowStatements = nil, nil
+		all[n].Clients = nil
+		all[n].SlowStatements = nil
 	}
 	return all
 }

@@ -129,7 +129,8 @@ func (s *server) authenticate(r *http.Request) *caller {
 	if err != nil {
 		c = caller{kind: kindAnonymous, denied: err}
 	}
-	c.from, c.secrets = from, &redact.Cache{}
+	c.from = from
+	c.secrets = &redact.Cache{}
 	return &c
 }
 
@@ -289,7 +290,9 @@ func (s *server) untilRevoked(r *http.Request, c *caller) (context.Context, func
 		return r.Context(), func() {}
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
-	kind, hash, key := c.kind, c.tokenHash, bearer(r)
+	kind := c.kind
+	hash := c.tokenHash
+	key := bearer(r)
 	valid := func(cluster state.Cluster) bool {
 		if kind == kindToken {
 			_, ok := s.validToken(cluster, hash)

@@ -146,8 +146,12 @@ func (v view) cert(h state.SecureHost) Cert {
 	out := Cert{Name: h.Name, Service: h.Service, TLS: h.Mode, State: CertNone}
 	c, has := v.CertificateOf(h)
 	if has {
-		out.Issuer, out.Names, out.Fingerprint = c.Issuer, c.Names, c.Fingerprint
-		out.NotBefore, out.NotAfter, out.Imported = c.NotBefore, c.NotAfter, c.CA == ""
+		out.Issuer = c.Issuer
+		out.Names = c.Names
+		out.Fingerprint = c.Fingerprint
+		out.NotBefore = c.NotBefore
+		out.NotAfter = c.NotAfter
+		out.Imported = c.CA == ""
 		out.State = symptoms.CertState(c, v.now)
 	}
 	if _, covered := v.CoveringCertificate(h, v.now); covered {
@@ -165,8 +169,12 @@ func (v view) cert(h state.SecureHost) Cert {
 		out.RenewAt = c.RenewalDue()
 	}
 	o, _ := v.CertOrders.Get(h.Name)
-	out.LastAttempt, out.Host, out.Failures = o.Began, o.Host, o.Failures
-	out.Error, out.FailedChallenge, out.FailedAt = o.Error, o.Challenge, o.At
+	out.LastAttempt = o.Began
+	out.Host = o.Host
+	out.Failures = o.Failures
+	out.Error = o.Error
+	out.FailedChallenge = o.Challenge
+	out.FailedAt = o.At
 	out.Ordering = !o.Began.IsZero() && o.Ended.IsZero()
 	if v.Main().Spec.TLS != nil {
 		out.NextAttempt = o.Next
@@ -177,10 +185,12 @@ func (v view) cert(h state.SecureHost) Cert {
 			out.NextAttempt = v.now
 		}
 		if left, again := v.CertOrdersLeft(h.Name, v.now); left == 0 && !out.Ordering && again.After(out.NextAttempt) {
-			out.NextAttempt, out.Waits = again, "the daily order limit has been reached"
+			out.NextAttempt = again
+			out.Waits = "the daily order limit has been reached"
 		}
 		if until, why := allowance.Wait(v.entire, h.Name, v.now); why != "" && !out.Ordering && until.After(out.NextAttempt) {
-			out.NextAttempt, out.Waits = until, why
+			out.NextAttempt = until
+			out.Waits = why
 		}
 	}
 	return out
@@ -232,7 +242,8 @@ func (s *server) importCert(r *http.Request) (any, error) {
 	h, err := s.view(r).findCert(r.PathValue("name"))
 	if name := strings.ToLower(r.PathValue("name")); err != nil && strings.HasPrefix(name, "*.") {
 		// A wildcard for side projects need not be in any compose file.
-		h, err = state.SecureHost{Name: name, Mode: lbconfig.TLSManual}, nil
+		h = state.SecureHost{Name: name, Mode: lbconfig.TLSManual}
+		err = nil
 	}
 	if err != nil {
 		return nil, err

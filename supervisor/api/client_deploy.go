@@ -26,7 +26,8 @@ func postDeploy[T any](ctx context.Context, c *Client, path string, d Deploy) (r
 		return ok && d.Project != nil && d.Project.Checkout != nil && strings.Contains(e.Message, `unknown field "`+field+`"`)
 	}
 	if rejects("person") {
-		older, checkout := *d.Project, *d.Project.Checkout
+		older := *d.Project
+		checkout := *d.Project.Checkout
 		checkout.Person, older.Checkout, d.Project = "", &checkout, &older
 		response, err = postWithoutTimeout[T](ctx, c, path, d)
 	}

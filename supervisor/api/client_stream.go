@@ -62,7 +62,8 @@ func (c *Client) Follow(ctx context.Context, after uint64) iter.Seq2[state.Event
 func readEvents(from io.Reader, f func(state.Event) bool) (left bool, err error) {
 	lines := bufio.NewScanner(from)
 	lines.Buffer(nil, maxEvent)
-	name, data := "", ""
+	name := ""
+	data := ""
 	for lines.Scan() {
 		field, value, _ := strings.Cut(lines.Text(), ":")
 		value = strings.TrimPrefix(value, " ")
@@ -85,7 +86,8 @@ func readEvents(from io.Reader, f func(state.Event) bool) (left bool, err error)
 					return true, nil
 				}
 			}
-			name, data = "", ""
+			name = ""
+			data = ""
 		}
 	}
 	return false, lines.Err()

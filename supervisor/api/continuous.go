@@ -47,8 +47,10 @@ func (v view) continuousBackup(name string) *ContinuousBackup {
 		return nil
 	}
 	if r, ok := v.FindBackup(state.Point{Service: name}.ID()); ok {
-		latest, seconds := v.backupOf(r), max(v.now.Sub(r.Began).Seconds(), 0)
-		out.Latest, out.ExposureSeconds = &latest, &seconds
+		latest := v.backupOf(r)
+		seconds := max(v.now.Sub(r.Began).Seconds(), 0)
+		out.Latest = &latest
+		out.ExposureSeconds = &seconds
 		all := v.RecoveryBackups(name, r.Host)
 		if at := slices.IndexFunc(all, func(b state.BackupRecord) bool { return b.ID == r.ID }); at >= 0 && at+1 < len(all) {
 			out.Follows = all[at+1].ID
@@ -67,7 +69,8 @@ func (v view) continuousBackup(name string) *ContinuousBackup {
 		}
 		for _, b := range h.Bases {
 			if _, ok := h.Reach(b); ok {
-				out.BaseBackups, out.LastBaseBackup = out.BaseBackups+1, b.Ended
+				out.BaseBackups = out.BaseBackups + 1
+				out.LastBaseBackup = b.Ended
 			}
 		}
 	}

@@ -144,7 +144,8 @@ type Pulls struct {
 }
 
 func (s *server) pulls(r *http.Request) (any, error) {
-	c, who := s.current(r), callerOf(r)
+	c := s.current(r)
+	who := callerOf(r)
 	hidden := func(p ImagePull) bool {
 		return who.limited() && !uploadedFor(who.project, p.Image) && !usesImage(c, p.Image)
 	}
@@ -223,10 +224,12 @@ func (s *server) deploy(r *http.Request) (any, error) {
 		d.Rescaled = nil
 	}
 	if body.Canary > 0 && v.Canary.ID != c.Canary.ID {
-		d.Canary, d.Unchanged = v.canary(), false
+		d.Canary = v.canary()
+		d.Unchanged = false
 		found.Spec = v.Canary.Spec
 	}
 	change := state.ChangedInputs(c.Spec, found.Spec)
-	d.Variables, d.Files = change.Variables, change.Files
+	d.Variables = change.Variables
+	d.Files = change.Files
 	return d, nil
 }

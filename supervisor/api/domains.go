@@ -69,7 +69,8 @@ func (v view) domains() *Domains {
 	if !exists || !v.includes("") {
 		return nil
 	}
-	l, limits := v.entire.DomainList, domains.LimitsOf(v.entire, v.now)
+	l := v.entire.DomainList
+	limits := domains.LimitsOf(v.entire, v.now)
 	out := &Domains{Service: site.Name, Error: l.Error, Held: l.Held, Counts: map[string]int{}}
 	offline := v.symptoms().NoHostServesDomains()
 	for d := range v.entire.Domains.Values() {
@@ -80,7 +81,8 @@ func (v view) domains() *Domains {
 		}
 	}
 	for _, s := range l.Skipped {
-		out.Names, out.Counts[domains.Skipped] = append(out.Names, skippedDomain(s)), l.SkippedCount
+		out.Names = append(out.Names, skippedDomain(s))
+		out.Counts[domains.Skipped] = l.SkippedCount
 	}
 	slices.SortFunc(out.Names, func(a, b Domain) int { return strings.Compare(a.Name, b.Name) })
 	if !v.reader {

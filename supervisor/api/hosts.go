@@ -54,7 +54,8 @@ func (v view) host(h state.Host) Host {
 	}
 	switch {
 	case h.IsLost():
-		out.State, out.LostSince = HostLost, h.Lost
+		out.State = HostLost
+		out.LostSince = h.Lost
 	case h.Draining:
 		out.State = HostDraining
 	}
@@ -134,7 +135,8 @@ func (s *server) changeHost(make func(r *http.Request, v view, name string) (sta
 		}
 		// A machine can be removed although it is not a host.
 		out := v.host(before)
-		out.Name, out.Pool = name, pooled
+		out.Name = name
+		out.Pool = pooled
 		return v.withDrain(out), nil
 	}
 }
@@ -196,7 +198,8 @@ func removeHost(r *http.Request, v view, name string) (state.Command, error) {
 // checkQuorumWithout returns an error if a host's vote is needed because other voters are lost.
 func (v view) checkQuorumWithout(name string) error {
 	var lost []string
-	others, votes := 0, false
+	others := 0
+	votes := false
 	for h := range v.Hosts.Values() {
 		switch role := v.host(h).Role; {
 		case role != RoleVoter && role != RoleLeader:

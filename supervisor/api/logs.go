@@ -103,7 +103,10 @@ type part struct {
 
 // of returns the query for this log, with the options from q.
 func (p part) of(q LogQuery) LogQuery {
-	p.log.Follow, p.log.Since, p.log.Tail, p.log.Timestamps = q.Follow, q.Since, q.Tail, q.Timestamps
+	p.log.Follow = q.Follow
+	p.log.Since = q.Since
+	p.log.Tail = q.Tail
+	p.log.Timestamps = q.Timestamps
 	return p.log
 }
 

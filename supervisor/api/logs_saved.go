@@ -19,7 +19,8 @@ const (
 // savedLogs returns the logs that hosts have saved of a service's removed instances, or of all
 // services if service is empty. since may be zero.
 func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) {
-	seen, failures := map[part]bool{}, map[string]int{}
+	seen := map[part]bool{}
+	failures := map[string]int{}
 	recent := since.IsZero()
 	for i := range c.Instances.Values() {
 		// The last failure under this name still has its container.
@@ -41,7 +42,8 @@ func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) 
 		if recent && (earlierRun || tooMany || c.Time.Sub(e.At) > savedLogsAge) {
 			continue
 		}
-		parts, seen[p] = append(parts, p), true
+		parts = append(parts, p)
+		seen[p] = true
 		if p.failed {
 			failures[e.Service]++
 		}

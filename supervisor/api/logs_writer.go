@@ -114,7 +114,8 @@ func (o *lineWriter) endExisting() error {
 func (o *lineWriter) selects(l *logLine) (ok bool) {
 	switch {
 	case l.notice:
-		ok, o.told[l.text] = !o.told[l.text], true
+		ok = !o.told[l.text]
+		o.told[l.text] = true
 	case o.request.json || !o.request.filter.All():
 		l.level, ok = o.request.filter.Match(l.from.name, l.text)
 	default:
@@ -132,7 +133,8 @@ func (o *lineWriter) print(l logLine) {
 		o.printJSON(entry)
 		return
 	}
-	name, text := l.from.name, l.text
+	name := l.from.name
+	text := l.text
 	if l.notice {
 		name = self
 	}

@@ -101,7 +101,8 @@ func (s *server) maintain(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	v, by := s.view(r), cmp.Or(body.By, "an operator")
+	v := s.view(r)
+	by := cmp.Or(body.By, "an operator")
 	if body.Cancel && (body.DryRun || len(body.Hosts) > 0) {
 		return nil, invalid("body: cancel: cannot be combined with dry_run or hosts")
 	}
@@ -118,7 +119,8 @@ func (s *server) maintain(r *http.Request) (any, error) {
 			}
 		}
 	}
-	c, last := v.entire.Main(), v.entire.Maintenance
+	c := v.entire.Main()
+	last := v.entire.Maintenance
 	start := maintenance.Start(c, body.Hosts, by)
 	why := maintenance.Obstacle(v.symptoms(), start.Hosts)
 	if last.Phase != "" {
@@ -126,7 +128,8 @@ func (s *server) maintain(r *http.Request) (any, error) {
 	}
 	if body.DryRun {
 		plan := describeRound(c, state.Maintenance{By: by, Hosts: start.Hosts, Next: last.Next}, true)
-		plan.State, plan.Waiting = MaintenancePlanned, why
+		plan.State = MaintenancePlanned
+		plan.Waiting = why
 		return plan, nil
 	}
 	// A host with an earlier version reports no boot, and the error of the proposal explains that better.

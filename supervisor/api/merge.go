@@ -119,7 +119,8 @@ func (s *server) followLogs(ctx context.Context, parts func(state.Cluster) []par
 			rest := q
 			position, resumed := read[p.log]
 			if resumed {
-				rest.Since, rest.Tail = position.at, resumeLines
+				rest.Since = position.at
+				rest.Tail = resumeLines
 			}
 			readers.Go(func() {
 				s.readLog(ctx, p, rest, func(l logLine) error {

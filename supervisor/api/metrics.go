@@ -177,7 +177,8 @@ type labels []string
 func (m metrics) emit(kind prometheus.ValueType, name, help string, value float64, l labels) {
 	var names, values []string
 	for pair := range slices.Chunk(l, 2) {
-		names, values = append(names, pair[0]), append(values, pair[1])
+		names = append(names, pair[0])
+		values = append(values, pair[1])
 	}
 	desc := prometheus.NewDesc("supervisord_"+name, help, names, nil)
 	m.out <- prometheus.MustNewConstMetric(desc, kind, value, values...)

@@ -84,7 +84,8 @@ func (rt route) operation(tag string, schemas openapi.Schemas) openapi.Operation
 	}
 	for _, word := range pathWord.FindAllString(strings.TrimPrefix(path, "/v1"), -1) {
 		if name, ok := strings.CutPrefix(word, "{"); ok {
-			op.ID, word = op.ID+"By", name
+			op.ID = op.ID + "By"
+			word = name
 		}
 		op.ID += strings.ToUpper(word[:1]) + word[1:]
 	}
@@ -125,7 +126,8 @@ func content(media string, body any, schemaOf func(reflect.Type) *openapi.Schema
 // describe returns a permission's least role, its description and its OpenAPI security
 // requirements.
 func (p permission) describe() (role, description string, security []map[string][]string) {
-	anonymous, token := map[string][]string{}, map[string][]string{bearerScheme: {}}
+	anonymous := map[string][]string{}
+	token := map[string][]string{bearerScheme: {}}
 	switch p {
 	case needsNothing:
 		return "none", "Requires no token.", []map[string][]string{anonymous, token}

@@ -59,7 +59,9 @@ func (v view) pool() *Pool {
 		CPUs: v.Pool.CPUs, Memory: v.Pool.Memory, BootSeconds: v.Pool.Boot.Seconds(), Sentence: v.poolSentence(),
 	}
 	if spec != nil {
-		p.Min, p.Max, p.Decision = spec.Min, spec.Max, v.local.Pool
+		p.Min = spec.Min
+		p.Max = spec.Max
+		p.Decision = v.local.Pool
 	}
 	for m := range v.Machines.Values() {
 		p.Machines = append(p.Machines, PoolMachine{

@@ -64,7 +64,8 @@ func (s *server) readDeploy(r *http.Request) (d Deploy, to Deployer, err error) 
 
 // projectOption returns one of projectOptionParams, or nil if the request omits it.
 func projectOption(r *http.Request, name string) (*time.Duration, error) {
-	c, query := callerOf(r), r.URL.Query()
+	c := callerOf(r)
+	query := r.URL.Query()
 	d, err := time.ParseDuration(query.Get(name))
 	switch {
 	case !query.Has(name):

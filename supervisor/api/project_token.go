@@ -27,7 +27,11 @@ const needsClusterToken = "this request requires a token that was created withou
 // projectTokenMaySend reports whether a deploy sets only the fields that a project token may set.
 // Fields that are added to Deploy are denied until they are listed here or in changesOnlyImages.
 func projectTokenMaySend(d Deploy) bool {
-	d.Text, d.Project, d.Confirm, d.NoBackup, d.NoVersionCheck = "", nil, nil, false, false
+	d.Text = ""
+	d.Project = nil
+	d.Confirm = nil
+	d.NoBackup = false
+	d.NoVersionCheck = false
 	return changesOnlyImages(d)
 }
 

@@ -15,20 +15,23 @@ func (s *server) view(r *http.Request) view {
 	v := newView(s.backend, s.Now())
 	v.limited, v.reader = c.limited(), c.has(needsRead)
 	if !c.all {
-		v.Cluster, v.selection = v.entire.Only(c.project), c.selection
+		v.Cluster = v.entire.Only(c.project)
+		v.selection = c.selection
 	}
 	return v
 }
 
 // unfiltered returns the view of all projects, with the main project's spec.
 func (v view) unfiltered() view {
-	v.Cluster, v.selection = v.entire, selection{all: true}
+	v.Cluster = v.entire
+	v.selection = selection{all: true}
 	return v
 }
 
 // in selects one project of an unfiltered view. The tables still have the rows of all projects.
 func (v view) in(project string) view {
-	v.Cluster, v.selection = v.In(project), selection{project: project}
+	v.Cluster = v.In(project)
+	v.selection = selection{project: project}
 	return v
 }
 
@@ -88,7 +91,8 @@ func (v view) report(r HealthReport) HealthReport {
 	if len(shown) == len(r.Components) && v.project == "" {
 		return r
 	}
-	r.Components, r.Overall = shown, Healthy
+	r.Components = shown
+	r.Overall = Healthy
 	for _, c := range shown {
 		if c.Status == Unhealthy || (c.Status == Degraded && r.Overall == Healthy) {
 			r.Overall = c.Status

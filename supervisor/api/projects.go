@@ -145,7 +145,8 @@ func (v view) projectStatus() Project {
 		ExpireSeconds: p.Expire.Seconds(), Expires: p.Expires, IdleSeconds: p.Idle.Seconds(), WaitingFor: v.UnconfirmedHosts(p),
 	}
 	nginx := v.Main().Spec.Nginx
-	out.Listen, out.ListenTLS = nginx.Listen, nginx.ListenTLS
+	out.Listen = nginx.Listen
+	out.ListenTLS = nginx.ListenTLS
 	states := map[ServiceState]bool{}
 	for _, s := range services {
 		states[s.State] = true

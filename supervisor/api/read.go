@@ -19,9 +19,11 @@ func (s *server) liveness(w http.ResponseWriter, r *http.Request) {
 	status := http.StatusOK
 	switch {
 	case local.LastRound.IsZero():
-		body.Status, status = LivenessStarting, http.StatusServiceUnavailable
+		body.Status = LivenessStarting
+		status = http.StatusServiceUnavailable
 	case s.Now().Sub(local.LastRound) > stalledAfter:
-		body.Status, status = LivenessStalled, http.StatusServiceUnavailable
+		body.Status = LivenessStalled
+		status = http.StatusServiceUnavailable
 	}
 	s.write(w, r, status, body)
 }
@@ -85,7 +87,8 @@ func (s *server) services(r *http.Request) (any, error) {
 }
 
 func (s *server) service(r *http.Request) (any, error) {
-	v, name := s.view(r), r.PathValue("name")
+	v := s.view(r)
+	name := r.PathValue("name")
 	if _, ok := v.Spec.Services[name]; !ok {
 		return nil, noService(name)
 	}
@@ -102,7 +105,8 @@ func (s *server) instance(r *http.Request) (any, error) {
 }
 
 func (s *server) findInstance(r *http.Request) (Instance, error) {
-	v, name := s.view(r), r.PathValue("name")
+	v := s.view(r)
+	name := r.PathValue("name")
 	i, ok := v.find(name)
 	if !ok {
 		return Instance{}, noInstance(name)
@@ -143,7 +147,8 @@ func (s *server) decisions(r *http.Request) (any, error) {
 }
 
 func (s *server) decision(r *http.Request) (any, error) {
-	v, name := s.view(r), r.PathValue("service")
+	v := s.view(r)
+	name := r.PathValue("service")
 	if _, ok := v.Spec.Services[name]; !ok {
 		return nil, noService(name)
 	}
@@ -192,7 +197,8 @@ func (s *server) events(r *http.Request) (any, error) {
 // unless the caller may read logs.
 func redactEvent(e state.Event, logs bool) state.Event {
 	if e.Kind == state.EventInstanceLog && !logs {
-		e.Detail, e.Message = "", ""
+		e.Detail = ""
+		e.Message = ""
 	}
 	return wording.Told(e)
 }

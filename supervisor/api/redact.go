@@ -44,7 +44,8 @@ func (l redactedLogs) Logs(ctx context.Context, q LogQuery, stdout, stderr io.Wr
 		return l.InstanceBackend.Logs(ctx, q, stdout, stderr)
 	}
 	secrets := func() redact.Secrets { return l.secrets(ctx) }
-	out, errs := &redact.LineWriter{To: stdout, Secrets: secrets}, &redact.LineWriter{To: stderr, Secrets: secrets}
+	out := &redact.LineWriter{To: stdout, Secrets: secrets}
+	errs := &redact.LineWriter{To: stderr, Secrets: secrets}
 	err := l.InstanceBackend.Logs(ctx, q, out, errs)
 	return errors.Join(err, out.Flush(), errs.Flush())
 }

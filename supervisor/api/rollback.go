@@ -183,7 +183,8 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	if _, version := errors.AsType[*dbversion.Error](err); err != nil && !(version && body.NoVersionCheck) {
 		return nil, notCommitted(err)
 	}
-	p.Command.By, p.Command.Confirm = body.By, body.Confirm
+	p.Command.By = body.By
+	p.Command.Confirm = body.Confirm
 	revision, err := s.startRollback(r, c, p, body.Detach)
 	if err != nil {
 		return nil, err

@@ -148,7 +148,8 @@ func (s *server) protect(rt route) http.Handler {
 
 // admit returns an error unless the caller may use the route in the request's project.
 func (s *server) admit(rt route, r *http.Request) error {
-	c, needs := callerOf(r), rt.needs
+	c := callerOf(r)
+	needs := rt.needs
 	if c.limited() {
 		if needs = rt.projectToken; needs == 0 {
 			return c.outOfScope(needsClusterToken)

@@ -170,7 +170,8 @@ func (rt route) namePart() string {
 
 // namesInQuery returns the names of services and instances in a request's query, by parameter.
 func (rt route) namesInQuery(r *http.Request) url.Values {
-	query, names := r.URL.Query(), url.Values{}
+	query := r.URL.Query()
+	names := url.Values{}
 	for _, p := range rt.query {
 		if (p.name == "service" || p.name == "instance") && query.Has(p.name) {
 			separates := func(r rune) bool { return r == ',' || unicode.IsSpace(r) }

@@ -76,7 +76,9 @@ func (s *server) signIn(r *http.Request) (any, error) {
 	}
 	// The audit trail records the sign-in under the session's name.
 	c := callerOf(r)
-	c.kind, c.name, c.role = kindSession, grant.Name, roleOf(grant)
+	c.kind = kindSession
+	c.name = grant.Name
+	c.role = roleOf(grant)
 	return SignedIn{Key: key, Expires: expires}, nil
 }
 

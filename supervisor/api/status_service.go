@@ -105,7 +105,8 @@ func (v view) summarize(out *Service, s state.Service) {
 	out.Serving = v.Working(s.Name)
 	if in := s.Ingress; in != nil {
 		r := served.RatesOf(v.Cluster, v.local.Samples, s.Name)
-		out.Hostnames, out.TLS = in.Hosts, in.TLS == lbconfig.TLSAuto || in.TLS == lbconfig.TLSManual
+		out.Hostnames = in.Hosts
+		out.TLS = in.TLS == lbconfig.TLSAuto || in.TLS == lbconfig.TLSManual
 		if v.countsTraffic() {
 			out.Traffic = &Traffic{Requests: r.Requests, Errors: r.Errors, LatencyP95: r.P95}
 		}
@@ -116,7 +117,8 @@ func (v view) summarize(out *Service, s state.Service) {
 	}
 	worst, troubled := v.worstProblem(s.Name)
 	if troubled {
-		out.StateReason, out.StateSince = worst.Summary, worst.Since
+		out.StateReason = worst.Summary
+		out.StateSince = worst.Since
 	}
 	if s.Once() || out.Job != nil {
 		out.State, out.LastRun = v.jobState(s.Name, run)

@@ -111,7 +111,8 @@ func (v view) service(name string) Service {
 	if out.Sleep = v.sleep(name); v.Asleep(name) {
 		out.Sentence = out.Sleep.explain(name, "")
 	} else if d, ok := v.local.Decisions[name]; ok {
-		out.Sentence, out.Reason = d.Sentence(name), d.Reason
+		out.Sentence = d.Sentence(name)
+		out.Reason = d.Reason
 	}
 	v.countReplicas(s, &out)
 	if i, exists := v.StandbyOf(name); exists && scale.Stopped() {
@@ -175,14 +176,17 @@ func (v view) meanUsage(name string) (cpu, memory *float64, memoryBytes int64) {
 	var n, c, m float64
 	for i := range v.Replicas(name) {
 		if sample, ok := v.local.Samples[i.ID]; ok && v.phaseOf(i) == state.Ready {
-			n, c, m = n+1, c+sample.Use[autoscale.CPU], m+sample.Use[autoscale.Memory]
+			n = n + 1
+			c = c + sample.Use[autoscale.CPU]
+			m = m + sample.Use[autoscale.Memory]
 			memoryBytes += int64(sample.MemoryBytes)
 		}
 	}
 	if n == 0 {
 		return nil, nil, 0
 	}
-	c, m = c/n, m/n
+	c = c / n
+	m = m / n
 	return &c, &m, memoryBytes / int64(n)
 }
 
@@ -273,7 +277,8 @@ func (v view) instance(i state.Instance) Instance {
 	}
 	if out.Phase = v.phaseOf(i); out.Phase == PhaseLost {
 		h, _ := v.Hosts.Get(i.Host)
-		out.PhaseAt, out.Routed = h.Lost, false
+		out.PhaseAt = h.Lost
+		out.Routed = false
 	} else if sample, ok := v.local.Samples[i.ID]; ok {
 		out.Sample = &sample
 	}
@@ -300,7 +305,8 @@ func (v view) explain(name string) Explanation {
 		Policy: policyOf(s), Pending: v.pending(name), Failures: v.failures(name),
 	}
 	now := v.service(name)
-	e.Parked, e.ParkedMemory = now.Phases.Parked, now.ParkedMemory
+	e.Parked = now.Phases.Parked
+	e.ParkedMemory = now.ParkedMemory
 	// A count set by a current or past hold did not come from the decision.
 	if d := scale.Decision; d.Changes() && d.To == scale.Desired && scale.Hold == nil {
 		e.Changed, e.ChangedSentence = &scale.Decision, scale.Decision.Sentence(name)
@@ -380,7 +386,9 @@ func (v view) symptoms() problems.View {
 func FactsOf(l Local, reports []HealthReport) problems.Facts {
 	h := symptoms.Host{Reports: reports, Names: l.Names, Metrics: l.Metrics, Machine: l.Machine, Stalled: l.Stalled}
 	own := l.Facts[l.Host]
-	h.CannotHold, h.Disk, h.System = own.CannotHold, own.Disk, own.System
+	h.CannotHold = own.CannotHold
+	h.Disk = own.Disk
+	h.System = own.System
 	for _, link := range l.Links {
 		h.Links = append(h.Links, symptoms.Link{Service: link.Service, Problem: link.Problem})
 	}

@@ -72,7 +72,8 @@ func volumesOf(c state.Cluster) Volumes {
 		}
 		for b := range c.BackupsOf(s.Service) {
 			if !b.Unavailable() && c.CapturedBy(s, b.Began) {
-				v.Backup, v.BackupAt = b.ID, b.Began
+				v.Backup = b.ID
+				v.BackupAt = b.Began
 			}
 		}
 		all.Volumes = append(all.Volumes, v)

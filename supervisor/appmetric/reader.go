@@ -86,7 +86,8 @@ func New(o Options) *Reader { return &Reader{Options: o, services: map[string]*s
 func (r *Reader) Values() map[string]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, all := time.Now(), map[string]float64{}
+	now := time.Now()
+	all := map[string]float64{}
 	for name, s := range r.services {
 		for id, read := range s.readings {
 			if s.metric.In != "" {
@@ -177,7 +178,8 @@ func (r *Reader) due(c state.Cluster, now time.Time) (all []round) {
 		if !s.done || now.Sub(s.begun) < s.metric.Interval()-tick/2 {
 			continue
 		}
-		s.begun, s.done = now, false
+		s.begun = now
+		s.done = false
 		all = append(all, round{name, s.metric, r.localInstances(c, cmp.Or(s.metric.In, name))})
 	}
 	return all
@@ -256,8 +258,10 @@ func (r *Reader) keep(ctx context.Context, due round, found []measured, errs []e
 	if s == nil || !s.metric.Equal(due.metric) {
 		return
 	}
-	now, before := time.Now(), s.readings
-	s.done, s.readings = true, map[string]reading{}
+	now := time.Now()
+	before := s.readings
+	s.done = true
+	s.readings = map[string]reading{}
 	for n, i := range due.instances {
 		last, had := before[i.ID]
 		if errs[n] != nil {

@@ -38,7 +38,8 @@ func domainsOf(c state.Cluster, s state.Service) map[string]bool {
 	if s.Project != "" || s.Ingress.Domains == nil {
 		return nil
 	}
-	names, router := map[string]bool{}, served.NewRouter(c)
+	names := map[string]bool{}
+	router := served.NewRouter(c)
 	for name := range c.Domains.All() {
 		owner := router.Service(name, "/")
 		names[name] = owner == "" || owner == s.Name

@@ -41,7 +41,8 @@ func (b *Nginx) LimitReached(now time.Time) (limit string, err error) {
 	case !info.Mode().IsRegular() || now.Sub(info.ModTime()).Abs() > limitWindow:
 		return "", nil
 	}
-	log, left := logfile.File{Path: b.ErrorLog}, limitLines
+	log := logfile.File{Path: b.ErrorLog}
+	left := limitLines
 	found, err := log.Last(1, func(line []byte) (accept, more bool) {
 		if at := errorAt(string(line)); !at.IsZero() && now.Sub(at).Abs() > limitWindow {
 			return false, false

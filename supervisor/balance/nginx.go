@@ -111,7 +111,9 @@ func (b *Nginx) open(container string) *nginx.Applier {
 		// The logs and the cache are inside the container.
 		process = nginx.Contained{Container: b.Options.Container(container), Status: b.Status}
 	} else {
-		o.ErrorLog, o.AccessLog, o.CacheDir = b.ErrorLog, b.AccessLog, cacheDir
+		o.ErrorLog = b.ErrorLog
+		o.AccessLog = b.AccessLog
+		o.CacheDir = cacheDir
 	}
 	return nginx.NewApplier(o, process, b.Log)
 }

@@ -56,7 +56,8 @@ func (l Load) withGaps(known []float64) []float64 {
 	all := make([]float64, len(l.Moments))
 	for n, m := range l.Moments {
 		if all[n] = math.NaN(); !math.IsNaN(m.CPU) {
-			all[n], known = known[0], known[1:]
+			all[n] = known[0]
+			known = known[1:]
 		}
 	}
 	return all

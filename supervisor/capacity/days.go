@@ -97,7 +97,8 @@ func FullIn(step time.Duration, use []float64) time.Duration {
 	}
 	slices.Sort(rises)
 	slices.Sort(peaks)
-	rise, usual := rises[len(rises)/2], peaks[len(peaks)/2]
+	rise := rises[len(rises)/2]
+	usual := peaks[len(peaks)/2]
 	if rise*float64(len(peaks)-1) < clearGrowth*usual {
 		return 0
 	}

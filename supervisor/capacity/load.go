@@ -66,13 +66,16 @@ func (l Load) busiestDay() Load {
 	if len(l.Moments) <= day {
 		return l
 	}
-	sum, most, begin := 0., 0., 0
+	sum := 0.
+	most := 0.
+	begin := 0
 	for n, m := range l.Moments {
 		if sum += m.CPU; n >= day {
 			sum -= l.Moments[n-day].CPU
 		}
 		if n >= day-1 && sum > most {
-			most, begin = sum, n-day+1
+			most = sum
+			begin = n - day + 1
 		}
 	}
 	l.Moments = l.Moments[begin : begin+day]
@@ -110,7 +113,8 @@ func (l Load) WithRequests(perSecond []float64, perInstance float64) Load {
 // memory returns the mean memory usage over the entire load, or 0 if it is
 // unknown.
 func (l Load) memory() float64 {
-	sum, n := 0., 0
+	sum := 0.
+	n := 0
 	for _, m := range l.Moments {
 		if !math.IsNaN(m.Memory) {
 			sum += m.Memory
@@ -143,7 +147,8 @@ func (l Load) at(second int, last Moment) Moment {
 	n := second / step
 	m := l.Moments[n]
 	if n+1 < len(l.Moments) && step > 1 {
-		next, part := l.Moments[n+1], float64(second%step)/float64(step)
+		next := l.Moments[n+1]
+		part := float64(second%step) / float64(step)
 		m.CPU += (next.CPU - m.CPU) * part
 		m.Requests += (next.Requests - m.Requests) * part
 	}

@@ -35,7 +35,8 @@ func (l Load) MeasuredLate() float64 {
 	var late, all float64
 	for n, m := range l.Moments {
 		if m.Requests > 0 {
-			late, all = late+shares[n]*m.Requests, all+m.Requests
+			late = late + shares[n]*m.Requests
+			all = all + m.Requests
 		}
 	}
 	if all == 0 {

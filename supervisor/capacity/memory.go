@@ -200,8 +200,11 @@ func LeakOf(step time.Duration, cpu, memory []float64) (l Leak, leaks bool) {
 // growsSteadily reports whether memory grew at every step, without leveling off
 // or jumping.
 func growsSteadily(memory []float64) bool {
-	last, middle := len(memory)-1, len(memory)/2
-	grown, later, largest := memory[last]-memory[0], memory[last]-memory[middle], 0.
+	last := len(memory) - 1
+	middle := len(memory) / 2
+	grown := memory[last] - memory[0]
+	later := memory[last] - memory[middle]
+	largest := 0.
 	for n := 1; n <= last; n++ {
 		if memory[n] <= memory[n-1] {
 			return false
@@ -222,7 +225,8 @@ func withoutLoadEffect(load, memory []float64) []float64 {
 	if load[len(load)-1] <= maxLoadRise*mean {
 		return memory
 	}
-	aside, loads := detrended(memory), detrended(load)
+	aside := detrended(memory)
+	loads := detrended(load)
 	var together, alone float64
 	for n := range loads {
 		together += aside[n] * loads[n]
@@ -240,7 +244,8 @@ func withoutLoadEffect(load, memory []float64) []float64 {
 
 // detrended returns the values with their linear trend removed.
 func detrended(all []float64) []float64 {
-	middle, mean := float64(len(all)-1)/2, 0.
+	middle := float64(len(all)-1) / 2
+	mean := 0.
 	for _, x := range all {
 		mean += x / float64(len(all))
 	}

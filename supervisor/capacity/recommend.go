@@ -100,7 +100,8 @@ func minimum(p autoscale.Policy, needs []float64) Advice {
 	value := count(quiet)
 	reason := fmt.Sprintf("for a tenth of the time the load was at most %.2f instances' worth of CPU, which needs %d at %s", quiet, value, percent(goodUse))
 	if value < 2 && p.Min >= 2 {
-		value, reason = 2, reason+"; the second one serves while the first is replaced"
+		value = 2
+		reason = reason + "; the second one serves while the first is replaced"
 	}
 	return advise("x-autoscale.min", fmt.Sprint(p.Min), fmt.Sprint(value), reason)
 }
@@ -110,7 +111,8 @@ func maximum(p autoscale.Policy, needs []float64) Advice {
 	value := count(most * growthRoom)
 	reason := fmt.Sprintf("the peak load was %.2f instances' worth of CPU; this leaves 50%% headroom", most)
 	if value < p.Max && p.Max <= 2*value {
-		value, reason = p.Max, reason+", and the current value is not much higher"
+		value = p.Max
+		reason = reason + ", and the current value is not much higher"
 	}
 	return advise("x-autoscale.max", fmt.Sprint(p.Max), fmt.Sprint(max(value, p.Min)), reason)
 }
@@ -126,12 +128,14 @@ func threshold(ctx context.Context, p autoscale.Policy, l Load, today Outcome) A
 		return advise("x-autoscale.cpu", "the default", "the default",
 			fmt.Sprintf("on the busiest recorded day, automatic sizing uses %.1f instance-hours with %s of the work late", today.InstanceHours, percent(today.Late)))
 	}
-	best, least := now, today
+	best := now
+	least := today
 	for _, above := range []float64{.5, .6, .7, .8} {
 		try := p
 		try.Bands[autoscale.CPU] = autoscale.Band{Above: above, Below: math.Round(above*60) / 100}
 		if o := Simulate(ctx, try, l); (o.Late <= max(fewLate, today.Late) && o.InstanceHours < .97*least.InstanceHours) || (least.Late > fewLate && o.Late < least.Late/2) {
-			best, least = try.Bands[autoscale.CPU], o
+			best = try.Bands[autoscale.CPU]
+			least = o
 		}
 	}
 	reason := fmt.Sprintf("on the busiest recorded day it uses %.1f instance-hours with %s of the work late; the current thresholds use %.1f with %s",

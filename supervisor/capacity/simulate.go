@@ -55,7 +55,8 @@ func SimulateCounts(ctx context.Context, p autoscale.Policy, l Load) []int {
 	counts := make([]int, len(l.Moments))
 	for n, m := range l.Moments {
 		if !math.IsNaN(m.CPU) {
-			counts[n], means = int(math.Round(means[0])), means[1:]
+			counts[n] = int(math.Round(means[0]))
+			means = means[1:]
 		}
 	}
 	return counts
@@ -69,7 +70,8 @@ func simulate(ctx context.Context, p autoscale.Policy, l Load) (Outcome, []float
 	if s.serves <= 0 {
 		s.serves = defaultTimeToServe
 	}
-	s.cost, s.latency = l.Cost(), l.Latency
+	s.cost = l.Cost()
+	s.latency = l.Latency
 	if !(s.latency > 0) {
 		s.latency = defaultLatency
 	}
@@ -134,7 +136,8 @@ func (s *service) begin(m Moment) {
 		s.ready = append(s.ready, -int(time.Hour/time.Second))
 	}
 	s.parked.keep(s.load.Parking, 0, 0, s.policy.Max-n)
-	s.out.Least, s.out.Most = n, n
+	s.out.Least = n
+	s.out.Most = n
 }
 
 func (s *service) second(now int, m Moment) {

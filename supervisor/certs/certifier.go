@@ -171,7 +171,11 @@ func settingsOf(t state.TLS) Settings {
 	if d := t.DNS; d != nil {
 		s.DNS = &DNS{Exec: d.Exec, Cloudflare: d.Cloudflare, Route53: d.Route53, Wait: d.Wait}
 		if u := d.RFC2136; u != nil {
-			s.DNS.Server, s.DNS.Zone, s.DNS.KeyName, s.DNS.Algorithm, s.DNS.KeyFile = u.Server, u.Zone, u.KeyName, u.Algorithm, u.KeyFile
+			s.DNS.Server = u.Server
+			s.DNS.Zone = u.Zone
+			s.DNS.KeyName = u.KeyName
+			s.DNS.Algorithm = u.Algorithm
+			s.DNS.KeyFile = u.KeyFile
 		}
 	}
 	return s

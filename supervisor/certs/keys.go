@@ -53,7 +53,8 @@ func (k *Certifier) Derive(ctx context.Context, purpose string) ([]byte, error) 
 // it, which happens if the cluster predates the key or hosts joined
 // concurrently.
 func (k *keyring) watch(ctx context.Context) error {
-	complained, have := "", ""
+	complained := ""
+	have := ""
 	for {
 		c, changed := k.cluster.Current()
 		var again <-chan time.Time
@@ -61,7 +62,8 @@ func (k *keyring) watch(ctx context.Context) error {
 			if err := k.get(ctx, c); err != nil {
 				// Wait for the retry delay, not the next state change, which is
 				// too frequent.
-				again, changed = time.After(keyRetryDelay), nil
+				again = time.After(keyRetryDelay)
+				changed = nil
 				if ctx.Err() == nil && complained != err.Error() {
 					complained = err.Error()
 					k.log.WarnContext(ctx, "cannot get the cluster's encryption key yet", "err", err)

@@ -150,7 +150,9 @@ func (k *Certifier) place(ctx context.Context, t state.TLS, o plan.CertOrder, bo
 	fail := state.FailCertOrder{Name: o.Name, Host: host, Challenge: t.Challenge(), Error: err.Error()}
 	if f, ok := errors.AsType[*Failure](err); ok {
 		c, _ := k.cluster.Current()
-		fail.Error, fail.Unreachable, fail.Limited = f.Detail, f.Unreachable, f.Limited
+		fail.Error = f.Detail
+		fail.Unreachable = f.Unreachable
+		fail.Limited = f.Limited
 		if c.Supports(stateformat.Maintenance) {
 			fail.RetryAt = f.nextAttempt(last, k.cluster.Now())
 		}

@@ -103,7 +103,8 @@ func (a *allowlist) deny(p place, key *value, subject, want, grant string) {
 	problem := subject + "not allowed with a token that is limited to projects"
 	switch {
 	case a.side.Declared != nil && grant != "":
-		problem, want = subject+"not allowed in a preview", strings.TrimPrefix(want+", or "+grant+" in x-supervisor.previews.allow", ", or ")
+		problem = subject + "not allowed in a preview"
+		want = strings.TrimPrefix(want+", or "+grant+" in x-supervisor.previews.allow", ", or ")
 	case a.side.Declared != nil:
 		problem = subject + "not allowed in a preview"
 	case !a.side.Restricted:

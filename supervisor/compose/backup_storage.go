@@ -93,7 +93,8 @@ func (b *builder) storageBackups(spec state.Spec) {
 		if !s.Backup.SwapsStorage() {
 			continue
 		}
-		p, before := place{"services", name, "x-backup"}, len(b.errs)
+		p := place{"services", name, "x-backup"}
+		before := len(b.errs)
 		listed := b.value(p.child("volumes")).list()
 		for n, item := range listed {
 			if target := b.backupPath(p.child("volumes", index(n)), item, s); !slices.Contains(s.Backup.Storage.Paths, target) {

@@ -159,7 +159,8 @@ func (r *report) spendReferences(env variables) bool {
 	}
 	r.used.ports = 0
 	for _, name := range all.names {
-		p, s := place{"services", name}, all.get(name)
+		p := place{"services", name}
+		s := all.get(name)
 		n := inherited(s.get("environment"), env) + inherited(s.get("build").get("args"), env)
 		for _, kind := range []string{"secrets", "configs"} {
 			for _, ref := range s.get(kind).list() {

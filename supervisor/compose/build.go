@@ -107,12 +107,16 @@ func (b *builder) service(name string) state.Service {
 	s := state.Service{Name: name, Replicas: 1}
 	if x := v.get("x-autoscale"); x != nil {
 		all := readAutoscale(b.report, p.child("x-autoscale"), x)
-		s.Autoscale, s.Parking, s.OwnMetric, s.Idle = all.policy, all.parking, all.own, all.idle
+		s.Autoscale = all.policy
+		s.Parking = all.parking
+		s.OwnMetric = all.own
+		s.Idle = all.idle
 	}
 	var drain time.Duration
 	if x := v.get("x-ingress"); x != nil {
 		if in := readIngress(b.report, p.child("x-ingress"), x, ownFilesOf(b)); in != nil {
-			s.Ingress, drain = &in.Ingress, in.drain
+			s.Ingress = &in.Ingress
+			drain = in.drain
 		}
 	}
 	ownMetric(b, p.child("x-autoscale", "metric"), s)
@@ -139,7 +143,8 @@ func (b *builder) service(name string) state.Service {
 	s.Stateful, s.OneHost, s.MountedFiles = b.dataOwnership(p, config, s)
 	s.SharedMounts = b.sharedMounts(p, config, s)
 	s.ExplicitGrace = config.StopGracePeriod != nil && s.Container.StopGrace == state.DefaultStopGrace
-	s.DependsOn, s.PullPolicy = b.dependencies(config), config.PullPolicy
+	s.DependsOn = b.dependencies(config)
+	s.PullPolicy = config.PullPolicy
 	s.HasBuild = slices.ContainsFunc(b.builds, func(build Build) bool { return build.Service == s.Name })
 	if d := v.get("deploy"); d != nil {
 		s.Placement, s.Update = readPlacement(d.get("placement")), readUpdate(d.get("update_config"))
@@ -212,7 +217,8 @@ func (b boundedPattern) MatchString(s string) bool {
 // checkImage returns the image name. If only build is set, it returns the name
 // that docker compose gives the built image.
 func (b *builder) checkImage(p place, v *value) string {
-	image, build := v.get("image"), v.get("build")
+	image := v.get("image")
+	build := v.get("build")
 	at := p.child("image")
 	name := b.name + "-" + strings.ToLower(p[1])
 	switch {
@@ -347,7 +353,8 @@ func engineSocket(source string) bool {
 // resources adds the networks that services use, and all volumes but unused external
 // ones, to spec as docker compose would create them.
 func (b *builder) resources(spec *state.Spec) {
-	used, mounted := map[string]bool{}, map[string]bool{}
+	used := map[string]bool{}
+	mounted := map[string]bool{}
 	for _, s := range spec.Services {
 		for _, a := range s.Container.Networks {
 			used[a.Network] = true

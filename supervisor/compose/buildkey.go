@@ -97,7 +97,8 @@ type buildKey struct {
 
 // text reads a single-valued key. It returns false for any other key.
 func (k buildKey) text(v *value) bool {
-	out, key := k.out, k.key
+	out := k.out
+	key := k.key
 	texts := map[string]*string{
 		"dockerfile": &out.Dockerfile, "dockerfile_inline": &out.Inline, "target": &out.Target, "network": &out.Network,
 	}
@@ -123,7 +124,8 @@ func (k buildKey) text(v *value) bool {
 
 // list reads a multi-valued key. It returns false for any other key.
 func (k buildKey) list(v *value) bool {
-	out, key := k.out, k.key
+	out := k.out
+	key := k.key
 	lists := map[string]*[]string{"tags": &out.Tags, "cache_from": &out.CacheFrom}
 	switch {
 	case v.kind == scalarKind:
@@ -178,7 +180,8 @@ func (k buildKey) secrets(v *value) bool {
 	k.out.Secrets = map[string]string{}
 	for _, item := range v.items {
 		source := cmp.Or(item.get("source"), item)
-		id, secret := cmp.Or(item.get("target"), source).text, k.root.get("secrets").get(source.text)
+		id := cmp.Or(item.get("target"), source).text
+		secret := k.root.get("secrets").get(source.text)
 		var path string
 		switch file, variable := secret.get("file"), secret.get("environment"); {
 		case file != nil:

@@ -43,7 +43,8 @@ func (k rules) check(r *report, p place, v *value) {
 		return
 	}
 	for _, name := range v.names {
-		at, field := p.child(name), v.fields[name]
+		at := p.child(name)
+		field := v.fields[name]
 		if check, ok := k.known[name]; ok {
 			check(r, at, field)
 			continue
@@ -110,10 +111,12 @@ func reserved(extension string) bool {
 
 // nearest returns the entry of names that is within one or two typos of name.
 func nearest(name string, names []string) (string, bool) {
-	best, at := "", 3
+	best := ""
+	at := 3
 	for _, n := range names {
 		if d := distance(strings.ToLower(name), n); d < at && d < len(n)/2 {
-			best, at = n, d
+			best = n
+			at = d
 		}
 	}
 	return best, best != ""

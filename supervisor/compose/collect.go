@@ -102,7 +102,8 @@ func (p *parser) checkout(in state.Inputs) *state.Checkout {
 	k := &state.Checkout{Dir: strings.TrimPrefix(p.dir, clientRoot)}
 	env := variablesOf(p.options.Environ)
 	// The home directory has the user's name, which tells machines without an ID apart.
-	k.ID, k.Person = placeOf(k.Dir, env), placeOf(fmt.Sprint(os.Getuid(), ":", env["HOME"]), env)
+	k.ID = placeOf(k.Dir, env)
+	k.Person = placeOf(fmt.Sprint(os.Getuid(), ":", env["HOME"]), env)
 	for _, d := range in.Directories {
 		d.Name = p.clientName(d.Name)
 		k.Directories = append(k.Directories, d.BundleFile)

@@ -46,7 +46,8 @@ func conceal(p place, v *value, problem string) string {
 	var out strings.Builder
 	from := 0
 	for _, span := range quotedText.FindAllStringIndex(problem, -1) {
-		before, text := problem[from:span[0]], problem[span[0]+1:span[1]-1]
+		before := problem[from:span[0]]
+		text := problem[span[0]+1 : span[1]-1]
 		out.WriteString(before)
 		switch {
 		case len(text) <= 1, literal && len(text) <= shortValue, naming && plainName.MatchString(text),

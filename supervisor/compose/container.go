@@ -78,7 +78,8 @@ func (b *builder) ulimits(p place, limits map[string]*types.UlimitsConfig) []sta
 		l := limits[name]
 		u := state.Ulimit{Name: name, Soft: int64(l.Soft), Hard: int64(l.Hard)}
 		if l.Single != 0 {
-			u.Soft, u.Hard = int64(l.Single), int64(l.Single)
+			u.Soft = int64(l.Single)
+			u.Hard = int64(l.Single)
 		}
 		if u.Hard >= 0 && (u.Soft > u.Hard || u.Soft < 0) {
 			b.path(p.child("ulimits", name), "soft exceeds hard", "a soft limit no higher than the hard limit")
@@ -170,7 +171,8 @@ func (b *builder) attachments(p place, s types.ServiceConfig) []state.Attachment
 		a := state.Attachment{Network: network.Name, Aliases: slices.Clone(names)}
 		if own := s.Networks[key]; own != nil {
 			a.Aliases = append(a.Aliases, own.Aliases...)
-			a.IPv4, a.IPv6 = own.Ipv4Address, own.Ipv6Address
+			a.IPv4 = own.Ipv4Address
+			a.IPv6 = own.Ipv6Address
 		}
 		slices.Sort(a.Aliases)
 		a.Aliases = slices.Compact(a.Aliases)
@@ -192,13 +194,17 @@ func compareBool(a, b bool) int {
 func (b *builder) volumeMount(p place, v types.ServiceVolumeConfig) state.Mount {
 	m := state.Mount{Type: v.Type, Source: v.Source, Target: v.Target, ReadOnly: v.ReadOnly}
 	if v.Bind != nil {
-		m.Propagation, m.SELinux, m.MustExist = v.Bind.Propagation, v.Bind.SELinux, !bool(v.Bind.CreateHostPath)
+		m.Propagation = v.Bind.Propagation
+		m.SELinux = v.Bind.SELinux
+		m.MustExist = !bool(v.Bind.CreateHostPath)
 	}
 	if v.Volume != nil {
-		m.NoCopy, m.Subpath = v.Volume.NoCopy, v.Volume.Subpath
+		m.NoCopy = v.Volume.NoCopy
+		m.Subpath = v.Volume.Subpath
 	}
 	if v.Tmpfs != nil {
-		m.TmpfsSize, m.TmpfsMode = int64(v.Tmpfs.Size), v.Tmpfs.Mode
+		m.TmpfsSize = int64(v.Tmpfs.Size)
+		m.TmpfsMode = v.Tmpfs.Mode
 	}
 	if v.Type != types.VolumeTypeVolume || v.Source == "" {
 		return m
@@ -316,7 +322,8 @@ func (o objects) write(at place, kind string, ref types.FileReferenceConfig, tar
 	if content := o.value(object.child("content")); content != nil {
 		f.Text = content.text
 	} else if v := o.value(object.child("environment")); v != nil {
-		text, set := v.given, v.given != ""
+		text := v.given
+		set := v.given != ""
 		if !set {
 			text, set = o.env.lookup(v.text)
 		}
@@ -396,10 +403,13 @@ func (b *builder) limits(p place, s types.ServiceConfig) state.Resources {
 	var out state.Resources
 	if s.Deploy != nil {
 		if l := s.Deploy.Resources.Limits; l != nil {
-			out.CPULimit, out.MemoryLimit, out.PidsLimit = coresOf(l.NanoCPUs), int64(l.MemoryBytes), l.Pids
+			out.CPULimit = coresOf(l.NanoCPUs)
+			out.MemoryLimit = int64(l.MemoryBytes)
+			out.PidsLimit = l.Pids
 		}
 		if l := s.Deploy.Resources.Reservations; l != nil {
-			out.CPUReservation, out.MemoryReservation = coresOf(l.NanoCPUs), int64(l.MemoryBytes)
+			out.CPUReservation = coresOf(l.NanoCPUs)
+			out.MemoryReservation = int64(l.MemoryBytes)
 		}
 	}
 	applyLegacyLimit(b, p.child("cpus"), &out.CPULimit, coresOf(types.NanoCPUs(s.CPUS)), "limits.cpus")

@@ -224,7 +224,8 @@ func readExternalBackup(r *report, p place, v *value, db *state.Database) {
 	if len(r.errs) > before {
 		return
 	}
-	db.Backup, db.Login = b, login
+	db.Backup = b
+	db.Login = login
 }
 
 // like returns a reader for a string that must match pattern.

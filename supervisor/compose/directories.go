@@ -114,7 +114,9 @@ func (g *gatherer) carryDirectory(at place, root string) bool {
 	for _, name := range t.dirs {
 		d := state.InputFile{BundleFile: state.BundleFile{Name: g.nameOf(name)}, Kind: state.InputMount, ID: g.dirs[name].ID}
 		if d.Mode, d.UID, d.GID = g.permissions(name); d.Mode&0o005 == 0o005 {
-			d.Mode, d.UID, d.GID = 0o755, 0, 0
+			d.Mode = 0o755
+			d.UID = 0
+			d.GID = 0
 		}
 		d.Mode |= 0o700
 		put(&g.dirs, name, d)
@@ -230,14 +232,16 @@ const (
 
 // Fingerprint identifies the content of a file or directory on this machine, without owners, modes or times.
 func Fingerprint(name string) state.Fingerprint {
-	root, start := os.DirFS(name), "."
+	root := os.DirFS(name)
+	start := "."
 	switch info, err := os.Stat(name); {
 	case errors.Is(err, fs.ErrNotExist):
 		return state.FingerprintMissing
 	case err != nil:
 		return state.FingerprintUnknown
 	case !info.IsDir():
-		root, start = os.DirFS(path.Dir(name)), path.Base(name)
+		root = os.DirFS(path.Dir(name))
+		start = path.Base(name)
 	}
 	sum := sha256.New()
 	var regular []string

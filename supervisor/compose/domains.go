@@ -29,7 +29,8 @@ func (b *builder) checkDomains(spec state.Spec) {
 		}
 	}
 	for _, name := range b.serviceNames() {
-		in, at := spec.Services[name].Ingress, place{"services", name, "x-ingress", "domains"}
+		in := spec.Services[name].Ingress
+		at := place{"services", name, "x-ingress", "domains"}
 		switch {
 		case in == nil || in.Domains == nil:
 			continue

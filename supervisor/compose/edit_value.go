@@ -42,7 +42,8 @@ func setValue(file string, data []byte, base place, path []string, value string)
 		node = child
 	}
 	quote := map[yaml.Style]string{yaml.DoubleQuotedStyle: `"`, yaml.SingleQuotedStyle: "'"}[node.Style]
-	begin, written := offset(data, node.Line, node.Column), quote+node.Value+quote
+	begin := offset(data, node.Line, node.Column)
+	written := quote + node.Value + quote
 	if node.Kind != yaml.ScalarNode || node.Value == "" || strings.Contains(node.Value, "$") || !bytes.HasPrefix(data[begin:], []byte(written)) {
 		return nil, fmt.Errorf("%w: %s:%d:%d: %s must be a plain value without variables", ErrCannotEdit, file, node.Line, node.Column, all)
 	}

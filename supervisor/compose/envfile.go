@@ -142,7 +142,8 @@ var plainUse = regexp.MustCompile(`\$(?:\{(\w+)\}|(\w+))`)
 // plainUses maps each variable that text uses without a default to the first
 // line that does.
 func plainUses(text string) map[string]int {
-	uses, n := map[string]int{}, 0
+	uses := map[string]int{}
+	n := 0
 	for line := range strings.Lines(text) {
 		n++
 		for _, m := range plainUse.FindAllStringSubmatch(line, -1) {

@@ -32,7 +32,8 @@ func (v variables) lookup(name string) (string, bool) {
 // readDotEnv returns the variables of the optional .env file, overridden by the
 // process environment.
 func (r *report) readDotEnv(f *files, opts Gathering) variables {
-	process, defaults := variablesOf(opts.Environ), variablesOf(opts.Defaults)
+	process := variablesOf(opts.Environ)
+	defaults := variablesOf(opts.Defaults)
 	env := maps.Clone(defaults)
 	r.home = process["HOME"]
 	// The daemon's working directory is unrelated to the file's location.
@@ -49,7 +50,8 @@ func (r *report) readDotEnv(f *files, opts Gathering) variables {
 	case !errors.Is(err, fs.ErrNotExist):
 		r.errs = append(r.errs, &Error{File: name, Line: 1, Col: 1, Problem: reason(err)})
 	}
-	r.usage.dotEnv, r.usage.process = maps.Clone(env), process
+	r.usage.dotEnv = maps.Clone(env)
+	r.usage.process = process
 	for name, val := range defaults {
 		if _, set := process[name]; !set && env[name] == val {
 			process[name] = val
@@ -125,9 +127,11 @@ func envError(name string, data []byte, err error) *Error {
 	var invalid *template.InvalidTemplateError
 	switch {
 	case errors.As(err, &missing):
-		e.Problem, e.Want = "a required variable is missing a value", ""
+		e.Problem = "a required variable is missing a value"
+		e.Want = ""
 	case errors.As(err, &invalid):
-		e.Problem, e.Want = `invalid use of "$"`, `${NAME}, or single quotes around the value`
+		e.Problem = `invalid use of "$"`
+		e.Want = `${NAME}, or single quotes around the value`
 		before, _, _ := bytes.Cut(data, []byte(invalid.Template))
 		e.Line = bytes.Count(before, []byte("\n")) + 1
 	}
@@ -148,13 +152,15 @@ func envError(name string, data []byte, err error) *Error {
 // the result in env as COMPOSE_PROJECT_NAME.
 func (r *report) projectName(top *yaml.Node, env variables, dir string) string {
 	const want = "lowercase letters, digits, hyphens and underscores, starting with a letter or digit"
-	name, at := env[consts.ComposeProjectName], top
+	name := env[consts.ComposeProjectName]
+	at := top
 	if name == "" {
 		name, at = nameKey(top, env)
 	}
 	if name == "" {
 		// A directory such as / yields no name.
-		name, at = cmp.Or(loader.NormalizeProjectName(filepath.Base(dir)), "default"), top
+		name = cmp.Or(loader.NormalizeProjectName(filepath.Base(dir)), "default")
+		at = top
 	}
 	if name == "" || len(name) > 63 || loader.NormalizeProjectName(name) != name {
 		v := &value{line: max(at.Line, 1), col: max(at.Column, 1)}
@@ -168,7 +174,8 @@ func (r *report) projectName(top *yaml.Node, env variables, dir string) string {
 // nameKey returns the top-level name key after interpolation.
 func nameKey(top *yaml.Node, env variables) (string, *yaml.Node) {
 	for i := 0; i+1 < len(top.Content); i += 2 {
-		key, node := top.Content[i], top.Content[i+1]
+		key := top.Content[i]
+		node := top.Content[i+1]
 		if top.Kind != yaml.MappingNode || key.Value != "name" || node.Kind != yaml.ScalarNode {
 			continue
 		}

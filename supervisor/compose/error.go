@@ -121,7 +121,8 @@ func (r *report) add(p place, at spot, problem, want string) {
 		Key: clean(p.shown().String()), Problem: clean(problem), Want: want,
 	})
 	if r.bad == nil {
-		r.bad, r.around = map[string]bool{}, map[string]bool{}
+		r.bad = map[string]bool{}
+		r.around = map[string]bool{}
 	}
 	r.bad[key] = true
 	for i := range p {
@@ -238,7 +239,8 @@ func (r *report) sortedWarnings() []Warning {
 	})
 	type kind struct{ file, text string }
 	var out []Warning
-	first, others := map[kind]int{}, map[kind][]string{}
+	first := map[kind]int{}
+	others := map[kind][]string{}
 	for _, w := range slices.Compact(r.warnings) {
 		k := kind{w.File, w.Text}
 		if _, reported := first[k]; reported {

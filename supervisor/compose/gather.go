@@ -248,7 +248,8 @@ func (g *gatherer) writer(name string, whole bool) string {
 
 // mount stores the file that a container mounts, unless the file belongs to the host.
 func (g *gatherer) mount(service string, m *state.Mount) {
-	name, at := path.Clean(m.Source), place{"services", service}
+	name := path.Clean(m.Source)
+	at := place{"services", service}
 	ref, referenced := g.usage.references[[2]string{service, m.Target}]
 	if m.Type != types.VolumeTypeBind || g.usage.local[name] || (!referenced && !g.inProject(name) && !g.supplied(name)) {
 		return
@@ -279,7 +280,9 @@ func (g *gatherer) mounted(name string) state.InputFile {
 	f.Mode, f.UID, f.GID = g.permissions(name)
 	if f.Mode&0o004 != 0 {
 		// The owner and umask of whoever deploys must not replace instances.
-		f.Mode, f.UID, f.GID = 0o644|(f.Mode&0o100)>>6*0o111, 0, 0
+		f.Mode = 0o644 | (f.Mode&0o100)>>6*0o111
+		f.UID = 0
+		f.GID = 0
 	}
 	g.stored[name] = f
 	return f
@@ -323,9 +326,11 @@ func permissionsOf(info fs.FileInfo) state.BundleFile {
 	f := state.BundleFile{Mode: uint32(info.Mode().Perm())}
 	switch sys := info.Sys().(type) {
 	case state.BundleFile:
-		f.UID, f.GID = sys.UID, sys.GID
+		f.UID = sys.UID
+		f.GID = sys.GID
 	case *syscall.Stat_t:
-		f.UID, f.GID = int(sys.Uid), int(sys.Gid)
+		f.UID = int(sys.Uid)
+		f.GID = int(sys.Gid)
 	}
 	return f
 }

@@ -31,5 +31,7 @@ func (b *builder) global(p place, s *state.Service, config types.ServiceConfig) 
 		b.warn(p.child("deploy", "update_config", "order"), "two instances cannot share a host's data or ports, so the old instance stops before the new one starts")
 	}
 	s.Global, s.Update.StopFirst = true, s.Update.StopFirst || exclusive
-	s.Stateful, s.OneHost, s.MountedFiles = false, false, nil
+	s.Stateful = false
+	s.OneHost = false
+	s.MountedFiles = nil
 }

@@ -34,11 +34,15 @@ func serviceHash(s state.Service) (string, error) {
 
 // specHash hashes a spec, excluding its revision, source text and inputs.
 func specHash(s state.Spec) (string, error) {
-	s.Revision, s.Hash, s.Source, s.Inputs = 0, "", "", nil
+	s.Revision = 0
+	s.Hash = ""
+	s.Source = ""
+	s.Inputs = nil
 	s.Services = maps.Clone(s.Services)
 	for name, service := range s.Services {
 		// Omitted so that an unchanged file keeps its hash across versions.
-		service.ExplicitGrace, service.SharedMounts = false, nil
+		service.ExplicitGrace = false
+		service.SharedMounts = nil
 		service.Container.Mounts = withoutCopies(service.Container.Mounts)
 		s.Services[name] = service
 	}

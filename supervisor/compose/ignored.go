@@ -24,7 +24,8 @@ func noEffectUnless(usual string, valid shape, why string) shape {
 
 // warnAttachable warns about the only driver whose networks are not always attachable.
 func warnAttachable(r *report, p place, network *value) {
-	driver, attachable := network.get("driver"), network.get("attachable")
+	driver := network.get("driver")
+	attachable := network.get("attachable")
 	if driver != nil && driver.text == "overlay" && attachable != nil && network.get("external") == nil {
 		r.warn(p.child("attachable"), "has no effect: create the overlay network with docker network create --attachable, and set external: true")
 	}

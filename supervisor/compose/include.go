@@ -113,7 +113,8 @@ var remote = regexp.MustCompile(`^(https?|git|ssh|oci)://|^git@|\.git(#|$)`)
 // include reads an include entry: a set of files that are merged together, with
 // their own directory and variables.
 func (s *stack) include(p place, entry *value, parent *layer) *value {
-	paths, dir := []*value{entry}, ""
+	paths := []*value{entry}
+	dir := ""
 	if entry.kind == mapKind {
 		paths = entry.get("path").oneOrMore()
 		if d := entry.get("project_directory"); d != nil {
@@ -166,9 +167,11 @@ func (s *stack) include(p place, entry *value, parent *layer) *value {
 // default .env. The parent's variables take precedence.
 func (s *stack) includedEnv(p place, entry *value, parent *layer, dir string) variables {
 	env := variables{}
-	names, required := []*value{{text: filepath.Join(dir, ".env"), line: entry.line, col: entry.col, from: entry.from}}, false
+	names := []*value{{text: filepath.Join(dir, ".env"), line: entry.line, col: entry.col, from: entry.from}}
+	required := false
 	if named := entry.get("env_file"); named != nil {
-		names, required = named.oneOrMore(), true
+		names = named.oneOrMore()
+		required = true
 	}
 	for _, v := range names {
 		path := absolute(parent.dir, v.text)
@@ -226,9 +229,14 @@ func (s *stack) read(p place, v *value, path, dir string, env variables) *layer 
 		s.errs = append(s.errs, problem)
 		return nil
 	}
-	lookup, from := s.lookup, s.from
-	defer func() { s.lookup, s.from = lookup, from }()
-	s.lookup, s.from = env.lookup, &origin{shown, lineCount(data)}
+	lookup := s.lookup
+	from := s.from
+	defer func() {
+		s.lookup = lookup
+		s.from = from
+	}()
+	s.lookup = env.lookup
+	s.from = &origin{shown, lineCount(data)}
 	tree := s.resolve(nil, node)
 	if s.used.exceeded {
 		return nil
@@ -273,7 +281,8 @@ func (s *stack) service(l *layer, name string) *value {
 // base returns the service that ext refers to, or nil after reporting a
 // problem.
 func (s *stack) base(l *layer, p place, ext *value) *value {
-	name, from := ext, l
+	name := ext
+	from := l
 	if ext.kind == mapKind {
 		name = ext.get("service")
 		if file := ext.get("file"); file != nil {
@@ -323,7 +332,8 @@ func (v *value) withoutKeys(keys ...string) *value {
 // fields for which f returns nil.
 func mapped(v *value, f func(name string, field *value) *value) *value {
 	out := *v
-	out.names, out.fields = nil, nil
+	out.names = nil
+	out.fields = nil
 	for _, name := range v.names {
 		if field := f(name, v.fields[name]); field != nil {
 			out.set(name, field)

@@ -291,7 +291,8 @@ func (o ownFiles) text(at *lbconfig.Text) shape {
 
 func (o ownFiles) pages(at *map[int]lbconfig.Text) shape {
 	return func(r *report, p place, v *value) {
-		all, known := map[int]*lbconfig.Text{}, map[string]shape{}
+		all := map[int]*lbconfig.Text{}
+		known := map[string]shape{}
 		for _, status := range lbconfig.PageStatuses() {
 			all[status] = &lbconfig.Text{}
 			known[strconv.Itoa(status)] = o.text(all[status])

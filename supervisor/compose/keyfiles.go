@@ -66,7 +66,8 @@ func (p *parser) needsKeyFile(at place) bool {
 // keyFormat describes the content that a compose key expects in its file, and reports whether data has that form.
 func keyFormat(at place, data []byte) (want string, usable bool) {
 	decoded, err := textfile.Decode(data)
-	text, key := strings.TrimSpace(string(decoded)), at[len(at)-1]
+	text := strings.TrimSpace(string(decoded))
+	key := at[len(at)-1]
 	switch {
 	case key == "url_file":
 		u, err := url.Parse(text)

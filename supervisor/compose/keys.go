@@ -49,7 +49,8 @@ func services(r *report, p place, v *value) {
 	}
 	check := serviceRules().check
 	for _, name := range v.names {
-		at, service := p.child(name), v.fields[name]
+		at := p.child(name)
+		service := v.fields[name]
 		check(r, at, service)
 		if !servicePattern.MatchString(name) {
 			r.key(at, service, "service name "+quote(name),

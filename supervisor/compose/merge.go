@@ -30,7 +30,8 @@ func mergeWith(rules func(base, over map[string]any) (map[string]any, error), de
 		return base, nil
 	}
 	base = base.without(over)
-	a, b := base.standard(depth), over.standard(depth)
+	a := base.standard(depth)
+	b := over.standard(depth)
 	x, okX := withoutPositions(a).(map[string]any)
 	y, okY := withoutPositions(b).(map[string]any)
 	if !okX || !okY {
@@ -113,14 +114,19 @@ func withPositions(merged any, from []*value) *value {
 	for _, f := range from {
 		if reflect.DeepEqual(withoutPositions(f), merged) {
 			same := *f
-			same.names, same.fields = slices.Clone(f.names), maps.Clone(f.fields)
+			same.names = slices.Clone(f.names)
+			same.fields = maps.Clone(f.fields)
 			return &same
 		}
 	}
 	out := &value{line: 1, col: 1}
 	if len(from) > 0 {
 		f := from[0]
-		out.from, out.line, out.col, out.keyLine, out.keyCol = f.from, f.line, f.col, f.keyLine, f.keyCol
+		out.from = f.from
+		out.line = f.line
+		out.col = f.col
+		out.keyLine = f.keyLine
+		out.keyCol = f.keyCol
 	}
 	switch merged := merged.(type) {
 	case nil:
@@ -145,7 +151,9 @@ func withPositions(merged any, from []*value) *value {
 // setScalar stores a scalar that the merge generated, such as "NAME=value" for
 // a mapping entry. Problems must not show the value, which may be a secret.
 func (v *value) setScalar(merged any) {
-	v.kind, v.text, v.tag = scalarKind, fmt.Sprint(merged), "!!str"
+	v.kind = scalarKind
+	v.text = fmt.Sprint(merged)
+	v.tag = "!!str"
 	v.raw, _, _ = strings.Cut(v.text, "=")
 	switch merged.(type) {
 	case bool:
@@ -164,7 +172,8 @@ func inOrder(merged map[string]any, from []*value) []string {
 	added := map[string]bool{}
 	add := func(name string) {
 		if _, ok := merged[name]; ok && !added[name] {
-			names, added[name] = append(names, name), true
+			names = append(names, name)
+			added[name] = true
 		}
 	}
 	for _, f := range slices.Backward(from) {
@@ -212,7 +221,9 @@ func within(from []*value, items []map[string]*value, name string) []*value {
 // bare returns a copy of v without its children.
 func (v *value) bare() *value {
 	out := *v
-	out.names, out.fields, out.items = nil, nil, nil
+	out.names = nil
+	out.fields = nil
+	out.items = nil
 	return &out
 }
 

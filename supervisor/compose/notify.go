@@ -39,9 +39,11 @@ func readAlerts(r *report, p place, v *value) map[string]state.AlertRule {
 			for _, k := range kinds {
 				names = append(names, string(k))
 			}
-			problem, want := "unknown kind of problem", "one of "+strings.Join(names, ", ")
+			problem := "unknown kind of problem"
+			want := "one of " + strings.Join(names, ", ")
 			if near, ok := nearest(name, names); ok {
-				problem, want = `unknown kind of problem, did you mean "`+near+`"?`, ""
+				problem = `unknown kind of problem, did you mean "` + near + `"?`
+				want = ""
 			}
 			r.key(p.child(name), v.fields[name], problem, want)
 			continue
@@ -295,7 +297,8 @@ func readStatusPage(r *report, p place, v *value) *state.StatusPage {
 
 // checkStatusPage checks that the status page is consistent with the services.
 func checkStatusPage(r *report, spec state.Spec, sites []lbconfig.Site) {
-	p, page := place{"x-supervisor", "status_page"}, spec.StatusPage
+	p := place{"x-supervisor", "status_page"}
+	page := spec.StatusPage
 	if page == nil || r.isBad(p.child("host")) || page.Host == "" {
 		return
 	}

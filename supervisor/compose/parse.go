@@ -106,7 +106,9 @@ func onDisk(file string, opts Options) ([]byte, Options, error) {
 			return nil, opts, fmt.Errorf("read compose file: %w", err)
 		}
 	}
-	opts.Overrides, opts.Dir, opts.FS = overrides, dir, os.DirFS("/")
+	opts.Overrides = overrides
+	opts.Dir = dir
+	opts.FS = os.DirFS("/")
 	return data, opts, nil
 }
 

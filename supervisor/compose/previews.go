@@ -150,7 +150,8 @@ func (p *parser) moveHostnames() {
 // and certificate cover all previews. The first of the names with the fewest labels becomes PROJECT.DOMAIN,
 // and the others become LABEL-PROJECT.DOMAIN. A name that has one of these forms stays.
 func previewHostnames(project, domain string, hosts []string) map[string]string {
-	moved, own := map[string]string{}, project+"."+domain
+	moved := map[string]string{}
+	own := project + "." + domain
 	for _, host := range hosts {
 		if label, found := strings.CutSuffix(host, "-"+own); host == own || (found && !strings.Contains(label, ".")) {
 			moved[host] = host

@@ -66,9 +66,11 @@ func checkRecords(r *report, p place, v *value, a *state.PublicAddress) {
 			}
 		}
 	}
-	least, want := time.Second, "whole seconds from 1s to 1h"
+	least := time.Second
+	want := "whole seconds from 1s to 1h"
 	if a.Cloudflare != nil {
-		least, want = 30*time.Second, "whole seconds from 30s to 1h"
+		least = 30 * time.Second
+		want = "whole seconds from 30s to 1h"
 	}
 	if !r.isBad(p.child("ttl")) && (a.TTL < least || a.TTL > time.Hour || a.TTL%time.Second != 0) {
 		r.path(p.child("ttl"), a.TTL.String()+" is out of range", want)

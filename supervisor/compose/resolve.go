@@ -101,7 +101,8 @@ func (r *resolver) checkTag(p place, v *value, n *yaml.Node, want string) {
 
 func (r *resolver) mapping(p place, v *value, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, node := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		node := n.Content[i+1]
 		k := r.mark(key)
 		if key.ShortTag() == "!!merge" {
 			continue
@@ -130,7 +131,8 @@ func (r *resolver) mapping(p place, v *value, n *yaml.Node) {
 			node = &untagged
 		}
 		field := r.resolve(at, node)
-		field.keyLine, field.keyCol = k.line, k.col
+		field.keyLine = k.line
+		field.keyCol = k.col
 		v.anchored = v.anchored || field.anchored
 		v.set(key.Value, field)
 	}
@@ -141,7 +143,8 @@ func (r *resolver) mapping(p place, v *value, n *yaml.Node) {
 func (r *resolver) merge(p place, v *value, n *yaml.Node) {
 	seen := false
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, node := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		node := n.Content[i+1]
 		if key.ShortTag() != "!!merge" {
 			continue
 		}
@@ -171,8 +174,10 @@ func (r *resolver) merge(p place, v *value, n *yaml.Node) {
 }
 
 func (r *resolver) scalar(p place, v *value, n *yaml.Node) {
-	v.tag, v.style = n.ShortTag(), n.Style
-	v.raw, v.text = n.Value, n.Value
+	v.tag = n.ShortTag()
+	v.style = n.Style
+	v.raw = n.Value
+	v.text = n.Value
 	v.kind = scalarKind
 	switch v.tag {
 	case "!!null":
@@ -230,7 +235,8 @@ func (r *resolver) interpolate(p place, v *value) {
 		}
 		r.warnings = append(r.warnings, Warning{file, line, v.col, p.String(), warning})
 	}
-	v.text, v.unset = text, unset
+	v.text = text
+	v.unset = unset
 	r.substituted(p, v, used)
 }
 

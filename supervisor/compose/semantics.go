@@ -350,7 +350,8 @@ func covers(ip, other string) bool {
 
 // checkDependencies rejects unknown dependencies and cycles.
 func (b *builder) checkDependencies(spec state.Spec) {
-	all, acyclic := b.root.get("services"), map[string]bool{}
+	all := b.root.get("services")
+	acyclic := map[string]bool{}
 	for _, name := range b.serviceNames() {
 		at := place{"services", name, "depends_on"}
 		for _, d := range spec.Services[name].DependsOn {

@@ -34,7 +34,8 @@ func (p *parser) markSensitive(ctx context.Context, original Options) error {
 	if p.side != (Side{}) || p.dotEnv != "" {
 		// A side project ignores keys and files of the main project, but is built from the same directory.
 		g := Gathering{Options: original}
-		g.Side, g.DotEnv = Side{}, ""
+		g.Side = Side{}
+		g.DotEnv = ""
 		for name, text := range p.usage.dotEnv {
 			g.Defaults = append(g.Defaults, name+"="+text)
 		}

@@ -157,7 +157,9 @@ func logging(r *report, p place, v *value) {
 	if v.kind != mapKind || r.isBad(p) {
 		return
 	}
-	driver, all, options := "", map[string]string{}, v.get("options")
+	driver := ""
+	all := map[string]string{}
+	options := v.get("options")
 	if d := v.get("driver"); d != nil {
 		driver = d.text
 	}

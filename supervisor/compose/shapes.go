@@ -227,7 +227,8 @@ func longMount(r *report, p place, v *value) {
 			r.path(p.child(name), "missing", "type and target")
 		}
 	}
-	kind, source := v.get("type"), v.get("source")
+	kind := v.get("type")
+	source := v.get("source")
 	if kind == nil || r.isBad(p.child("type")) {
 		return
 	}

@@ -154,7 +154,8 @@ var upstreamReference = regexp.MustCompile(`(://|_pass\s+["']?|\bset\s+\$\w+\s+[
 // qualified qualifies the name of a service and its references to other services. DNS aliases stay as
 // they are. It modifies the values that s points to.
 func qualified(project string, s state.Service) state.Service {
-	s.Name, s.Project = state.Qualify(project, s.Name), project
+	s.Name = state.Qualify(project, s.Name)
+	s.Project = project
 	for n, d := range s.DependsOn {
 		s.DependsOn[n].Service = state.Qualify(project, d.Service)
 	}

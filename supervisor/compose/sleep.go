@@ -41,7 +41,8 @@ func checkIdle(r *report, p place, v *value, policy *autoscale.Policy, idle time
 func (b *builder) checkSleep(spec state.Spec) {
 	callers := b.callersOfOwners(spec)
 	for _, name := range b.serviceNames() {
-		s, p := spec.Services[name], place{"services", name, "x-autoscale"}
+		s := spec.Services[name]
+		p := place{"services", name, "x-autoscale"}
 		if problem := metricSourceProblem(spec, s); problem != "" {
 			b.path(p.child("metric", "in"), problem, "another service that is always running")
 		}

@@ -49,7 +49,8 @@ func readable(file string, data []byte) *Error {
 		return &Error{File: file, Line: 1, Col: 1, Problem: "the file is in UTF-16", Want: wantUTF8 + "; convert it with iconv -f utf-16 -t utf-8"}
 	}
 	data = withLineFeeds(data)
-	line, col := 1, 1
+	line := 1
+	col := 1
 	for i := 0; i < len(data); {
 		c, size := utf8.DecodeRune(data[i:])
 		switch {
@@ -60,7 +61,8 @@ func readable(file string, data []byte) *Error {
 				Problem: "control character " + strconv.QuoteRune(c), Want: "a text file"}
 		}
 		if col++; c == '\n' {
-			line, col = line+1, 1
+			line = line + 1
+			col = 1
 		}
 		i += size
 	}
@@ -99,7 +101,8 @@ func syntaxError(file string, data []byte, err error) *Error {
 	switch rest := clean(text[len(lead):]); {
 	case strings.Contains(rest, "unknown anchor"):
 		// The name may be a password that starts with "*".
-		e.Problem, e.Want = "invalid YAML: unknown anchor", `an anchor defined above, or quotes around a value that starts with "*"`
+		e.Problem = "invalid YAML: unknown anchor"
+		e.Want = `an anchor defined above, or quotes around a value that starts with "*"`
 	case rest != "":
 		e.Problem += ": " + rest
 	}
@@ -119,15 +122,20 @@ func explainSyntax(e *Error, data []byte) {
 		col := len(line) - len(rest) + 1
 		switch space := misplacedSpace.Find(line); {
 		case rest[0] == '\t':
-			e.Problem, e.Want = "invalid YAML: the line is indented with a tab", "spaces"
+			e.Problem = "invalid YAML: the line is indented with a tab"
+			e.Want = "spaces"
 		case space != nil:
-			col, e.Problem, e.Want = utf8.RuneCount(space), "invalid YAML: a no-break space", "an ordinary space"
+			col = utf8.RuneCount(space)
+			e.Problem = "invalid YAML: a no-break space"
+			e.Want = "an ordinary space"
 		case bytes.HasPrefix(line, []byte("```")):
-			e.Problem, e.Want = "invalid YAML: a Markdown code fence", "only the lines between the fences"
+			e.Problem = "invalid YAML: a Markdown code fence"
+			e.Want = "only the lines between the fences"
 		default:
 			continue
 		}
-		e.Line, e.Col = n, col
+		e.Line = n
+		e.Col = col
 		return
 	}
 }

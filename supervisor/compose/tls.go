@@ -93,7 +93,8 @@ func readCA(t *state.TLS) shape {
 		case v.kind == scalarKind && v.text == "letsencrypt-staging":
 			t.CA = letsEncryptStaging
 		default:
-			t.CA, t.Staging = readDirectory(r, p, v), ""
+			t.CA = readDirectory(r, p, v)
+			t.Staging = ""
 		}
 	}
 }
@@ -144,7 +145,9 @@ func (b *builder) readDNS(at **state.DNS) shape {
 		known["wait"] = into(&d.Wait, readDuration)
 		known["wildcards"] = each(readWildcard(&d.Wildcards))
 		rules{closed: true, known: known}.check(r, p, v)
-		d.RFC2136, d.Cloudflare, d.Route53 = provider.RFC2136, provider.Cloudflare, provider.Route53
+		d.RFC2136 = provider.RFC2136
+		d.Cloudflare = provider.Cloudflare
+		d.Route53 = provider.Route53
 		if v.kind == mapKind && hasOneDNSMethod(r, p, v) && v.get("wait") == nil && (d.Cloudflare != nil || d.Route53 != nil) {
 			// These providers accept a change before their name servers have it.
 			d.Wait = time.Minute

@@ -202,7 +202,8 @@ func merged(base, over *value, lists bool) *value {
 	out := *over
 	switch {
 	case over.kind == mapKind:
-		out.names, out.fields = nil, nil
+		out.names = nil
+		out.fields = nil
 		for _, name := range base.names {
 			out.set(name, base.fields[name])
 		}

@@ -190,7 +190,8 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.At, d.StaleCollations = w.Cluster.Now(), checked.stale
+		d.At = w.Cluster.Now()
+		d.StaleCollations = checked.stale
 		d.SwitchLosses = lost.found
 		d.SwitchLossesError = lost.failure
 		if err != nil {
@@ -233,8 +234,13 @@ func (w *Watcher) look(ctx context.Context, m *dump.Monitor, d *exchange.Databas
 	if err != nil {
 		return err
 	}
-	d.Version, d.Connections, d.MaxConnections, d.Reserved = a.Version, a.Connections, a.Max, a.Reserved
-	d.Size, d.MaxSize, d.Slow = a.Size, a.MaxSize, a.Slow
+	d.Version = a.Version
+	d.Connections = a.Connections
+	d.MaxConnections = a.Max
+	d.Reserved = a.Reserved
+	d.Size = a.Size
+	d.MaxSize = a.MaxSize
+	d.Slow = a.Slow
 	if a.SlowTotal >= 0 {
 		d.SlowTotal = &a.SlowTotal
 	}
@@ -266,9 +272,11 @@ func clientsOf(c state.Cluster, all []dump.Client, addresses map[string]string) 
 			of = &exchange.DatabaseClient{Address: k.Address, States: map[string]int{}}
 			by[k.Address] = of
 			id := addresses[k.Address]
-			of.OtherHosts, of.ThisHost = id == Relay, id == LocalProxy
+			of.OtherHosts = id == Relay
+			of.ThisHost = id == LocalProxy
 			if i, ok := c.Instances.Get(id); ok {
-				of.Service, of.Instance = i.Service, i.Name
+				of.Service = i.Service
+				of.Instance = i.Name
 			}
 		}
 		of.Connections += k.Connections

@@ -46,7 +46,11 @@ func (e *Engine) describe(c container.InspectResponse) (agent.Container, error) 
 	if !ok {
 		return agent.Container{}, fmt.Errorf("%w of cluster %s", agent.ErrNoContainer, e.cluster)
 	}
-	d.Adopted, d.Instance, d.Service, d.Revision, d.Address = true, a.Instance, a.Service, a.Revision, a.Address
+	d.Adopted = true
+	d.Instance = a.Instance
+	d.Service = a.Service
+	d.Revision = a.Revision
+	d.Address = a.Address
 	return d, nil
 }
 

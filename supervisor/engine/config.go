@@ -144,7 +144,8 @@ func labels(l agent.Launch) map[string]string {
 // binding comes first among the bindings of its container port, which the
 // address function relies on.
 func translatePorts(l agent.Launch) (nat.PortSet, nat.PortMap, error) {
-	exposed, bindings := nat.PortSet{}, nat.PortMap{}
+	exposed := nat.PortSet{}
+	bindings := nat.PortMap{}
 	publish := func(port nat.Port, b nat.PortBinding) {
 		exposed[port] = struct{}{}
 		bindings[port] = append(bindings[port], b)
@@ -280,7 +281,8 @@ func setSecurityOptions(h *container.HostConfig, opts []string) error {
 		}
 		switch {
 		case key == "systempaths" && value == "unconfined":
-			h.MaskedPaths, h.ReadonlyPaths = []string{}, []string{}
+			h.MaskedPaths = []string{}
+			h.ReadonlyPaths = []string{}
 		case key == "seccomp" && value != "unconfined" && value != "builtin":
 			profile, err := seccompProfile(value)
 			if err != nil {

@@ -275,7 +275,9 @@ func describe(c container.InspectResponse) (agent.Container, error) {
 		d.PID = c.State.Pid
 		return d, nil
 	}
-	d.ExitCode, d.OOMKilled, d.EndedAt = c.State.ExitCode, c.State.OOMKilled, ended
+	d.ExitCode = c.State.ExitCode
+	d.OOMKilled = c.State.OOMKilled
+	d.EndedAt = ended
 	return d, nil
 }
 

@@ -146,7 +146,8 @@ func (d Data) mirror(ctx context.Context, task string, spec state.Spec, service 
 			return err
 		}
 		var output bytes.Buffer
-		c.Argv, c.Stderr = append([]string{program, "mirror"}, append(c.Argv, dataRoot)...), &output
+		c.Argv = append([]string{program, "mirror"}, append(c.Argv, dataRoot)...)
+		c.Stderr = &output
 		code, err := d.engine.Run(ctx, id, c)
 		if err == nil && code != 0 {
 			err = errors.New(strings.TrimSpace(output.String()))

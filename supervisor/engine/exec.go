@@ -54,7 +54,8 @@ func (e *Engine) exec(ctx context.Context, id string, argv []string, stdin io.Re
 func (e *Engine) execAs(ctx context.Context, id string, o container.ExecOptions, stdin io.Reader, stdout, stderr io.Writer) (int, error) {
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
-	o.AttachStdout, o.AttachStderr = true, true
+	o.AttachStdout = true
+	o.AttachStderr = true
 	made, err := e.api().ContainerExecCreate(short, id, o)
 	if err != nil {
 		return 0, err

@@ -55,7 +55,8 @@ func Login(host string) (none registry.AuthConfig, err error) {
 	case user == "" && secret == "":
 		return none, nil
 	case user == "":
-		login.Password, login.IdentityToken = "", secret
+		login.Password = ""
+		login.IdentityToken = secret
 	}
 	return login, nil
 }
@@ -179,9 +180,11 @@ var pinned = regexp.MustCompile(`-[0-9a-f]{12}$`)
 // Unique returns the image name with the first digits of id appended to the
 // tag, replacing any earlier such suffix. The tag defaults to "latest".
 func Unique(image, id string) string {
-	name, tag := image, "latest"
+	name := image
+	tag := "latest"
 	if at := strings.LastIndex(image, ":"); at > strings.LastIndex(image, "/") {
-		name, tag = image[:at], image[at+1:]
+		name = image[:at]
+		tag = image[at+1:]
 	}
 	return name + ":" + pinned.ReplaceAllString(tag, "") + "-" + strings.TrimPrefix(id, "sha256:")[:12]
 }

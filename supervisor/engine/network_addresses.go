@@ -113,7 +113,8 @@ func (r reservation) applyTo(n state.Network) (_ state.Network, added []string) 
 // the fixed addresses.
 func (r reservation) differences(want state.Network, got network.Summary) []string {
 	added := strings.Fields(got.Labels[labelRanges])
-	exposed, outgrown := false, false
+	exposed := false
+	outgrown := false
 	got.IPAM.Config = slices.Clone(got.IPAM.Config)
 	for i, pool := range got.IPAM.Config {
 		declared := slices.ContainsFunc(want.Pools, func(p state.Pool) bool { return samePool(p, pool) })

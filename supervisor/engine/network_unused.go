@@ -45,7 +45,8 @@ func (g NetworkGC) Run(ctx context.Context) error {
 		if same && time.Since(swept) < networksRetry {
 			continue
 		}
-		last, swept = needed, time.Now()
+		last = needed
+		swept = time.Now()
 		if err := g.Sweep(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnavailable) {
 			g.Engine.log.WarnContext(ctx, "cannot remove an unused network, retrying", "err", err)
 		}
@@ -65,7 +66,8 @@ func (g NetworkGC) needed() (neededNetworks, bool) {
 		return neededNetworks{}, false
 	}
 	c, _ := g.Current()
-	names, projects := map[string]bool{}, map[string]bool{}
+	names := map[string]bool{}
+	projects := map[string]bool{}
 	for view := range c.Views() {
 		// Until a release ends, the last good revision may start instances.
 		if view.Spec.Revision == 0 || view.Rollout.Revision != 0 || view.Canary.Active() {

@@ -101,14 +101,17 @@ func (s OneOffs) Serve(ctx context.Context, o OneOff, in <-chan session.Frame, o
 // ports, names, addresses and labels through which it would get the service's
 // requests.
 func oneOffSpec(o OneOff) state.Container {
-	s, c := o.Container, o.Command
+	s := o.Container
+	c := o.Command
 	s.Command, s.User, s.WorkingDir = c.Argv, cmp.Or(c.User, s.User), cmp.Or(c.Dir, s.WorkingDir)
 	s.Environment = slices.DeleteFunc(slices.Clone(s.Environment), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
 		return slices.ContainsFunc(c.Env, func(own string) bool { return strings.HasPrefix(own, name+"=") })
 	})
 	s.Environment = append(s.Environment, c.Env...)
-	s.Ports, s.Labels, s.Healthcheck = nil, nil, &state.Healthcheck{Test: []string{"NONE"}}
+	s.Ports = nil
+	s.Labels = nil
+	s.Healthcheck = &state.Healthcheck{Test: []string{"NONE"}}
 	// The output may be a dump or a secret, and belongs to the caller alone.
 	s.Logging = &state.Logging{Driver: "none"}
 	s.Networks = slices.Clone(s.Networks)
@@ -128,8 +131,12 @@ func (s OneOffs) translate(l agent.Launch, o OneOff) (creation, error) {
 	if o.Exclusive != nil {
 		c.config.Labels[labelExclusive] = o.Service
 	}
-	c.config.Tty, c.config.OpenStdin, c.config.StdinOnce = o.Command.Terminal, true, true
-	c.config.AttachStdin, c.config.AttachStdout, c.config.AttachStderr = true, true, true
+	c.config.Tty = o.Command.Terminal
+	c.config.OpenStdin = true
+	c.config.StdinOnce = true
+	c.config.AttachStdin = true
+	c.config.AttachStdout = true
+	c.config.AttachStderr = true
 	if o.Command.Terminal {
 		c.host.ConsoleSize = [2]uint{o.Command.Size.Height, o.Command.Size.Width}
 	}
@@ -149,7 +156,8 @@ func (s OneOffs) prepare(ctx context.Context, id string, o OneOff, l agent.Launc
 	if o.Exclusive == nil {
 		return nil
 	}
-	l.Project, l.OwnsData = o.Spec.Project, true
+	l.Project = o.Spec.Project
+	l.OwnsData = true
 	if err := s.engine.checkDataNotHeld(ctx, l); err != nil {
 		return err
 	}

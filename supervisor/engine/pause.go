@@ -89,7 +89,8 @@ func (d Data) startGuard(ctx context.Context, task string, g volumetool.Guard) (
 	if id, err = d.guardContainer(ctx, task, g.Containers); err != nil {
 		return "", nil, err
 	}
-	ready, ended := make(chan struct{}), make(chan struct{})
+	ready := make(chan struct{})
+	ended := make(chan struct{})
 	reports := volumetool.Reports{Progress: sync.OnceFunc(func() { close(ready) })}
 	attached, detach := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
@@ -125,7 +126,8 @@ func (d Data) guardContainer(ctx context.Context, task string, paused []string) 
 	if local {
 		guard := c
 		// The socket may belong to another account.
-		guard.ServiceData, guard.Capabilities = false, []string{"DAC_OVERRIDE"}
+		guard.ServiceData = false
+		guard.Capabilities = []string{"DAC_OVERRIDE"}
 		guard.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: socket, Target: guardSocket}}
 		if id, err = d.start(ctx, guard); err == nil || ctx.Err() != nil {
 			return id, err

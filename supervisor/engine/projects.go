@@ -49,7 +49,8 @@ func (r Projects) Remove(ctx context.Context, c state.Cluster, p state.Project) 
 // sharedResources returns the names of the networks and volumes that outlive a project even if it
 // has created them: the external ones, and the ones that another project uses.
 func sharedResources(c state.Cluster, project string) (networks, volumes map[string]bool) {
-	networks, volumes = map[string]bool{}, map[string]bool{}
+	networks = map[string]bool{}
+	volumes = map[string]bool{}
 	// A project that has taken the name of a preview's volume waits until that volume is deleted.
 	discarded := map[string]bool{}
 	for _, s := range c.Storage.Prefix(state.Qualify(project, "")) {

@@ -99,7 +99,10 @@ func scratchSpec(s state.Container, keep bool) state.Container {
 	// ScratchLog needs a driver that the engine can read back.
 	s.Logging = &state.Logging{Driver: "json-file", Options: map[string]string{"max-size": "1m", "max-file": "2"}}
 	s.Files = slices.DeleteFunc(slices.Clone(s.Files), func(f state.File) bool { return isInitScriptPath(f.Path) })
-	s.Mounts, s.Ports, s.Expose, s.ExtraHosts = mounts, nil, nil, nil
+	s.Mounts = mounts
+	s.Ports = nil
+	s.Expose = nil
+	s.ExtraHosts = nil
 	s.Networks = []state.Attachment{{Network: "none"}}
 	s.Healthcheck = &state.Healthcheck{Test: []string{"NONE"}}
 	return s
@@ -179,7 +182,8 @@ func (e *Engine) StartScratch(ctx context.Context, s Scratch) (id string, err er
 	}
 	if s.Joins != "" {
 		// A client may run the scripts that a server would use for its initialization.
-		spec.Mounts, spec.Files = s.Spec.Mounts, s.Spec.Files
+		spec.Mounts = s.Spec.Mounts
+		spec.Files = s.Spec.Files
 		spec.Networks = []state.Attachment{{Network: "container:" + s.Joins}}
 	}
 	c, err := translate(agent.Launch{Spec: spec})

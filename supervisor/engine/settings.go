@@ -13,21 +13,35 @@ import (
 
 // set applies the less common settings of a definition.
 func (c *creation) set(s state.Settings) {
-	c.config.Hostname, c.config.Domainname = s.Hostname, s.Domainname
-	c.config.Tty, c.config.OpenStdin = s.Terminal, s.Stdin
+	c.config.Hostname = s.Hostname
+	c.config.Domainname = s.Domainname
+	c.config.Tty = s.Terminal
+	c.config.OpenStdin = s.Stdin
 	c.platform = platform(s.Platform)
 
 	h := c.host
-	h.Runtime, h.Privileged, h.GroupAdd = s.Runtime, s.Privileged, s.GroupAdd
-	h.Sysctls, h.Annotations, h.StorageOpt = s.Sysctls, s.Annotations, s.StorageOptions
-	h.DNS, h.DNSSearch, h.DNSOptions = s.DNS, s.DNSSearch, s.DNSOptions
-	h.PidMode, h.IpcMode, h.UTSMode = container.PidMode(s.PID), container.IpcMode(s.IPC), container.UTSMode(s.UTS)
-	h.UsernsMode, h.CgroupnsMode = container.UsernsMode(s.UserNS), container.CgroupnsMode(s.Cgroup)
-	h.ShmSize, h.OomScoreAdj = s.SharedMemory, int(s.OOMScoreAdjust)
+	h.Runtime = s.Runtime
+	h.Privileged = s.Privileged
+	h.GroupAdd = s.GroupAdd
+	h.Sysctls = s.Sysctls
+	h.Annotations = s.Annotations
+	h.StorageOpt = s.StorageOptions
+	h.DNS = s.DNS
+	h.DNSSearch = s.DNSSearch
+	h.DNSOptions = s.DNSOptions
+	h.PidMode = container.PidMode(s.PID)
+	h.IpcMode = container.IpcMode(s.IPC)
+	h.UTSMode = container.UTSMode(s.UTS)
+	h.UsernsMode = container.UsernsMode(s.UserNS)
+	h.CgroupnsMode = container.CgroupnsMode(s.Cgroup)
+	h.ShmSize = s.SharedMemory
+	h.OomScoreAdj = int(s.OOMScoreAdjust)
 
 	r := &h.Resources
-	r.CgroupParent, r.CpusetCpus = s.CgroupParent, s.CPUSet
-	r.MemorySwap, r.MemorySwappiness = s.MemorySwap, s.Swappiness
+	r.CgroupParent = s.CgroupParent
+	r.CpusetCpus = s.CPUSet
+	r.MemorySwap = s.MemorySwap
+	r.MemorySwappiness = s.Swappiness
 	if s.CPUShares != 0 {
 		r.CPUShares = s.CPUShares
 	}

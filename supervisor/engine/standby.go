@@ -28,7 +28,8 @@ func withLimits(ctx context.Context, e *Engine, c creation) (creation, error) {
 	}
 	argv := c.limits.AddTo(slices.Concat(config.Entrypoint, config.Cmd))
 	if n := len(config.Entrypoint); n > 0 {
-		config.Entrypoint, argv = argv[:n], argv[n:]
+		config.Entrypoint = argv[:n]
+		argv = argv[n:]
 	}
 	config.Cmd, c.config = argv, &config
 	return c, nil

@@ -36,9 +36,11 @@ func signalNumber(name string) string {
 	const firstRealtime, lastRealtime = 34, 64
 	base := 0
 	if offset, found := strings.CutPrefix(name, "RTMIN"); found {
-		base, name = firstRealtime, offset
+		base = firstRealtime
+		name = offset
 	} else if offset, found := strings.CutPrefix(name, "RTMAX"); found {
-		base, name = lastRealtime, offset
+		base = lastRealtime
+		name = offset
 	}
 	n, err := strconv.Atoi(name)
 	if err != nil && (base == 0 || name != "") {

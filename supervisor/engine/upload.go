@@ -59,7 +59,8 @@ func (e *Engine) findBase(ctx context.Context, layers []string) (id string, shar
 			n++
 		}
 		if n > shared {
-			id, shared = candidate.ID, n
+			id = candidate.ID
+			shared = n
 		}
 	}
 	return id, shared, nil

@@ -61,7 +61,8 @@ func (d Data) helper(ctx context.Context, task, image string, places []state.Mou
 		c.Config.Entrypoint = []string{"/supervisord", volumetool.Command}
 		c.Config.Image, err = d.tool(ctx)
 	} else {
-		c.Network, c.WritableRoot = "host", true
+		c.Network = "host"
+		c.WritableRoot = true
 		c.Config.Hostname, err = helperHostname()
 	}
 	if err != nil {
@@ -69,7 +70,8 @@ func (d Data) helper(ctx context.Context, task, image string, places []state.Mou
 	}
 	places = slices.Clone(places)
 	for n, m := range places {
-		places[n].MustExist, places[n].NoCopy = m.Type == "bind", m.Type == "volume"
+		places[n].MustExist = m.Type == "bind"
+		places[n].NoCopy = m.Type == "volume"
 		if m.Type != "volume" || m.Source == "" {
 			continue
 		}

@@ -142,7 +142,8 @@ func translateEvent(m events.Message) (agent.Event, bool) {
 		Instance:  m.Actor.Attributes[LabelInstance],
 	}
 	if status, ok := strings.CutPrefix(string(m.Action), string(events.ActionHealthStatus)+": "); ok {
-		e.Kind, e.Health = agent.HealthChanged, agent.HealthStatus(status)
+		e.Kind = agent.HealthChanged
+		e.Health = agent.HealthStatus(status)
 		return e, e.Health == agent.HealthHealthy || e.Health == agent.HealthUnhealthy
 	}
 	switch m.Action {
@@ -166,7 +167,8 @@ func translateEvent(m events.Message) (agent.Event, bool) {
 			// look like success.
 			code = -1
 		}
-		e.Kind, e.ExitCode = agent.Died, code
+		e.Kind = agent.Died
+		e.ExitCode = code
 	default:
 		return agent.Event{}, false
 	}

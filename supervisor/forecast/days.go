@@ -123,7 +123,8 @@ func (d *Days) look(ctx context.Context) (o Outlook, err error) {
 func useOf(hosts []exchange.Recording, cores []float64, steps int) []float64 {
 	use := make([]float64, steps)
 	for n := range use {
-		busy, all := 0., 0.
+		busy := 0.
+		all := 0.
 		for h, r := range hosts {
 			if figures := r.Columns[exchange.ColumnCPU]; n < len(figures) && figures[n].Known() {
 				busy += float64(figures[n]) * cores[h]

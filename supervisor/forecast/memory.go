@@ -113,7 +113,8 @@ func (m *Memory) leaks(ctx context.Context, c state.Cluster, found map[string]ca
 			if !leaks {
 				continue
 			}
-			leak.ID, leak.Name = i.ID, i.Name
+			leak.ID = i.ID
+			leak.Name = i.Name
 			one := found[i.Service]
 			one.Leaks = append(one.Leaks, leak)
 			found[i.Service] = one

@@ -28,7 +28,8 @@ func (m *images) look(ctx context.Context, c state.Cluster, host string, has fun
 	if has == nil || time.Since(m.at) < imagesEvery {
 		return
 	}
-	missing, seen := map[string]string{}, map[string]bool{}
+	missing := map[string]string{}
+	seen := map[string]bool{}
 	for i := range c.Instances.Values() {
 		s, _ := c.ServiceOf(i)
 		image := s.Container.Image
@@ -48,7 +49,8 @@ func (m *images) look(ctx context.Context, c state.Cluster, host string, has fun
 			missing[name] = i.Name
 		}
 	}
-	m.at, m.missing = time.Now(), missing
+	m.at = time.Now()
+	m.missing = missing
 }
 
 // checks returns a failing check for each missing image, including those that ofJobs returns.

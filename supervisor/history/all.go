@@ -40,7 +40,8 @@ const (
 // hosts whose data is missing.
 func (a All) Recorded(ctx context.Context, q exchange.RecordedQuery) (exchange.Recorded, error) {
 	c, _ := a.Cluster.Current()
-	extended, count := withPoolSubjects(c, q), len(q.Subjects)
+	extended := withPoolSubjects(c, q)
+	count := len(q.Subjects)
 	sum, err := a.Recorder.Recorded(ctx, extended)
 	if err != nil {
 		return sum, err

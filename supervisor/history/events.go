@@ -59,7 +59,8 @@ func (l *eventLog) record(c state.Cluster) error {
 	for _, e := range c.EventsAfter(l.last.Seq) {
 		if e.Kind == state.EventInstanceLog {
 			// Container output is restricted to callers who may read logs.
-			e.Detail, e.Message = "", ""
+			e.Detail = ""
+			e.Message = ""
 		}
 		text, err := json.Marshal(e)
 		if err != nil {
@@ -122,7 +123,8 @@ func (l *eventLog) read(c state.Cluster, from, to time.Time) ([]state.Event, err
 	taken := map[uint64]time.Time{}
 	take := func(e state.Event) {
 		if !e.At.Before(from) && e.At.Before(to) && !taken[e.Seq].Equal(e.At) {
-			events, taken[e.Seq] = append(events, e), e.At
+			events = append(events, e)
+			taken[e.Seq] = e.At
 		}
 	}
 	for _, begin := range segments(l.dir) {

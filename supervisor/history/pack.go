@@ -98,7 +98,8 @@ func (w *columnWriter) add(frame autoscale.Frame) error {
 	}
 	for name := range fields {
 		if _, known := w.lines[name]; !known {
-			w.lines[name], w.last[name] = slices.Repeat([]string{""}, w.frames), absentField
+			w.lines[name] = slices.Repeat([]string{""}, w.frames)
+			w.last[name] = absentField
 		}
 	}
 	for name := range w.lines {
@@ -114,7 +115,8 @@ func (w *columnWriter) add(frame autoscale.Frame) error {
 		if value == w.last[name] {
 			line = ""
 		}
-		w.lines[name], w.last[name] = append(w.lines[name], line), value
+		w.lines[name] = append(w.lines[name], line)
+		w.last[name] = value
 	}
 	w.frames++
 	return nil

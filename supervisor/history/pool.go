@@ -70,7 +70,8 @@ func (k *Recorder) holdPoolReport(c state.Cluster, r exchange.Report) {
 	for subject, one := range rows {
 		// Every permanent host derives these columns from the state.
 		for _, column := range []int{ready, wanted, serving, up} {
-			one.sum[column], one.weight[column] = 0, 0
+			one.sum[column] = 0
+			one.weight[column] = 0
 		}
 		if earlier := previous.rows[subject]; earlier != nil {
 			one.takeLatencies(earlier)
@@ -140,7 +141,8 @@ func (r *row) addHost(o *row) {
 func (r *row) takeLatencies(o *row) {
 	r.buckets = addBuckets(r.buckets, o.buckets)
 	r.fine.Absorb(o.fine)
-	o.buckets, o.fine = nil, nil
+	o.buckets = nil
+	o.fine = nil
 }
 
 // withPoolSubjects appends the pool's part of each subject, if the cluster has ever had a machine.
@@ -166,7 +168,8 @@ func mergePool(sum *exchange.Recording, shares []exchange.Recording, steps int) 
 		var total, leaders exchange.Figure
 		for _, share := range shares {
 			if v := value(share, column, step); v.Known() {
-				total, leaders = total+v, leaders+1
+				total = total + v
+				leaders = leaders + 1
 			}
 		}
 		if leaders == 0 {

@@ -25,7 +25,8 @@ func (b *bins) add(r *row, span, from, to int64) {
 	first := floorDiv(r.at-b.from, b.step)
 	last := first
 	if span > b.step {
-		first, last = floorDiv(r.at-b.from+b.step-1, b.step), floorDiv(r.at+span-1-b.from, b.step)
+		first = floorDiv(r.at-b.from+b.step-1, b.step)
+		last = floorDiv(r.at+span-1-b.from, b.step)
 	}
 	for n := max(0, first); n <= last && n < int64(len(b.rows)); n++ {
 		if begin := b.from + n*b.step; begin >= from && begin < to {
@@ -84,7 +85,8 @@ func (s *Series) Read(q exchange.RecordedQuery) ([]exchange.Recording, error) {
 // readTier adds one tier's rows in a time range to b.
 func (s *Series) readTier(subject exchange.Subject, n int, b *bins, from, to int64) error {
 	t := tiers[n]
-	span, segment := int64(t.step/time.Second), int64(t.segment/time.Second)
+	span := int64(t.step / time.Second)
+	segment := int64(t.segment / time.Second)
 	take := func(r *row) { b.add(r, span, from, to) }
 	for _, begin := range segments(filepath.Join(s.dir, t.name)) {
 		if begin+segment <= from-span || begin >= to {
@@ -151,9 +153,11 @@ func (b *bins) recording() exchange.Recording {
 			continue
 		}
 		if out.Buckets == nil {
-			out.Buckets, out.Fine = make([][]uint64, len(b.rows)), make([]accesslog.Fine, len(b.rows))
+			out.Buckets = make([][]uint64, len(b.rows))
+			out.Fine = make([]accesslog.Fine, len(b.rows))
 		}
-		out.Buckets[n], out.Fine[n] = b.rows[n].buckets, b.rows[n].fine
+		out.Buckets[n] = b.rows[n].buckets
+		out.Fine[n] = b.rows[n].fine
 	}
 	return out
 }

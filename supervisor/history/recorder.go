@@ -246,7 +246,8 @@ func (t *tally) count() {
 
 // service returns a row with the instance counts of a service.
 func (t *tally) service(name string, s state.Service) *row {
-	one, count := &row{}, 0
+	one := &row{}
+	count := 0
 	for i := range t.cluster.Replicas(name) {
 		if i.Phase != state.Ready {
 			continue
@@ -297,7 +298,9 @@ func (t *tally) customMetric(s state.Service, ready int) float64 {
 		}
 		here++
 		if value, ok := t.report.Own[i.ID]; ok {
-			reported, total, most = reported+1, total+value, max(most, value)
+			reported = reported + 1
+			total = total + value
+			most = max(most, value)
 		}
 	}
 	switch {

@@ -40,20 +40,25 @@ func (r *Ring) Add(at time.Time, cpu, memory float64) {
 	now := at.Unix()
 	switch {
 	case r.count == 0 || now-r.last >= Seconds || now < r.first:
-		r.first, r.last, r.count = now, now, 0
+		r.first = now
+		r.last = now
+		r.count = 0
 	case now < r.last:
-		r.last, r.count = now, 0
+		r.last = now
+		r.count = 0
 	case now > r.last:
 		for s := r.last + 1; s < now; s++ {
 			r.cpu[slot(s)] = float32(math.NaN())
 		}
 		r.first = max(r.first, now-Seconds+1)
-		r.last, r.count = now, 0
+		r.last = now
+		r.count = 0
 	}
 	r.count++
 	i := slot(now)
 	if r.count == 1 {
-		r.cpu[i], r.memory[i] = float32(cpu), float32(memory)
+		r.cpu[i] = float32(cpu)
+		r.memory[i] = float32(memory)
 		return
 	}
 	n := float32(r.count)
@@ -67,7 +72,8 @@ func (r *Ring) Points(from, to time.Time) []Point {
 	if r.count == 0 {
 		return nil
 	}
-	first, last := max(from.Unix(), r.first), min(to.Unix(), r.last)
+	first := max(from.Unix(), r.first)
+	last := min(to.Unix(), r.last)
 	if first > last {
 		return nil
 	}

@@ -68,7 +68,8 @@ type row struct {
 
 func (r *row) set(column int, value float64) {
 	if value >= 0 && !math.IsInf(value, 0) {
-		r.sum[column], r.weight[column] = value, 1
+		r.sum[column] = value
+		r.weight[column] = 1
 	}
 }
 
@@ -93,7 +94,8 @@ func (r *row) add(o *row) {
 
 func (r *row) clone() row {
 	c := *r
-	c.buckets, c.fine = slices.Clone(r.buckets), slices.Clone(r.fine)
+	c.buckets = slices.Clone(r.buckets)
+	c.fine = slices.Clone(r.fine)
 	return c
 }
 
@@ -139,10 +141,12 @@ func (r *row) encode(data []byte, before int64) []byte {
 // reads the count.
 func (r *row) encodeBuckets(data []byte) []byte {
 	var entries []byte
-	filled, last := 0, 0
+	filled := 0
+	last := 0
 	entry := func(bucket int, value uint64) {
 		entries = binary.AppendUvarint(binary.AppendUvarint(entries, uint64(bucket-last)), value)
-		filled, last = filled+1, bucket
+		filled = filled + 1
+		last = bucket
 	}
 	for n, k := range r.buckets {
 		if k == 0 {
@@ -179,7 +183,8 @@ func (r *row) decode(data []byte, before int64) (rest []byte, err error) {
 	}
 	data = data[n:]
 	*r = row{at: before + since, buckets: r.buckets[:0], fine: r.fine[:0]}
-	known, some := uvarint(), uvarint()
+	known := uvarint()
+	some := uvarint()
 	for n := range 64 {
 		if known&(1<<n) == 0 {
 			continue
@@ -193,7 +198,8 @@ func (r *row) decode(data []byte, before int64) (rest []byte, err error) {
 			data = data[4:]
 		}
 		if n < len(columns) {
-			r.sum[n], r.weight[n] = value, 1
+			r.sum[n] = value
+			r.weight[n] = 1
 		}
 	}
 	at := uint64(0)

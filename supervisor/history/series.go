@@ -146,7 +146,8 @@ func (s *Series) flush(quiet time.Duration) error {
 			delete(s.openRows, subject)
 		}
 	}
-	pending, now := s.pending, s.last
+	pending := s.pending
+	now := s.last
 	s.pending = map[string]*block{}
 	s.mu.Unlock()
 	if now.IsZero() {

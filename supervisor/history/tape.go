@@ -75,8 +75,10 @@ func NewTape(dir string) *Tape {
 // Add records a decision for a service. It does not block on the disk. The
 // input's frames must not be modified afterward.
 func (t *Tape) Add(service string, r autoscale.Record) error {
-	view, now := r.Input.Frames, r.Input.Now
-	r.Input.Frames, r.Input.Now = nil, time.Time{}
+	view := r.Input.Frames
+	now := r.Input.Now
+	r.Input.Frames = nil
+	r.Input.Now = time.Time{}
 	input, err := json.Marshal(r.Input)
 	if err != nil {
 		return fmt.Errorf("record a decision about %s: %w", service, err)
@@ -90,7 +92,8 @@ func (t *Tape) Add(service string, r autoscale.Record) error {
 		t.last[service] = last
 	}
 	if h := now.Unix() - mod(now.Unix(), hour); h != last.hour {
-		last.hour, last.size = h, 0
+		last.hour = h
+		last.size = 0
 		if r.Input.Policy.Span() > time.Hour {
 			// The previous hour lacks some of the frames needed to read this
 			// hour.
@@ -118,7 +121,9 @@ func (t *Tape) Add(service string, r autoscale.Record) error {
 			return nil
 		}
 	} else {
-		last.recorded, last.decision, last.input = now, r.Decision, input
+		last.recorded = now
+		last.decision = r.Decision
+		last.input = input
 	}
 	last.frames = view
 	if last.size += 200 * (len(e.Frames) + len(r.Input.Frames) + 5); last.size > hourLimit {

@@ -39,7 +39,9 @@ type Watcher struct {
 
 // Run watches until ctx is canceled, and then marks the daemon as not idle.
 func (w Watcher) Run(ctx context.Context) error {
-	idle, active, before := false, time.Now(), w.Machine()
+	idle := false
+	active := time.Now()
+	before := w.Machine()
 	set := func(now bool) {
 		if now != idle {
 			idle = now

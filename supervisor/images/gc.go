@@ -53,7 +53,8 @@ func (g *GC) Run(ctx context.Context) error {
 		c, changed := g.cluster.Current()
 		// A preview that is created and removed again retires images that are listed already.
 		if !slices.Equal(c.Retired, seen) || c.ProjectChanges != projectChanges {
-			seen, projectChanges = c.Retired, c.ProjectChanges
+			seen = c.Retired
+			projectChanges = c.ProjectChanges
 			g.clean(ctx, c)
 		}
 		select {

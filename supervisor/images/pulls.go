@@ -61,7 +61,8 @@ func update(pull *exchange.ImagePull, l exchange.ImageLayer) {
 	known := &pull.Layers[at]
 	if l.Size == 0 {
 		// This message marks the end of a step and omits the layer size.
-		l.Done, l.Size = known.Size, known.Size
+		l.Done = known.Size
+		l.Size = known.Size
 	}
 	*known = l
 }

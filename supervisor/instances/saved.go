@@ -109,7 +109,8 @@ func (s *SavedLogs) store(name string, content []byte, at time.Time) error {
 func (s *SavedLogs) prune() error {
 	files, err := s.list("")
 	var size int64
-	count, perSeries := 0, map[string]int{}
+	count := 0
+	perSeries := map[string]int{}
 	for _, f := range slices.Backward(files) {
 		series, _, _ := strings.Cut(f.Name(), "@")
 		if perSeries[series] == maxSavedPerName || count == maxSavedLogs || size+f.Size() > maxSavedTotal {

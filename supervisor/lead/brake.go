@@ -19,11 +19,13 @@ type brake struct {
 func (b *brake) pause(now time.Time) (wait time.Duration, first bool) {
 	if age := now.Sub(b.begin); age >= time.Second {
 		b.on = b.on && b.n >= maxRounds && age < 3*time.Second
-		b.begin, b.n = now, 0
+		b.begin = now
+		b.n = 0
 	}
 	if b.n++; b.n < maxRounds {
 		return 0, false
 	}
-	first, b.on = !b.on, true
+	first = !b.on
+	b.on = true
 	return b.begin.Add(time.Second).Sub(now), first
 }

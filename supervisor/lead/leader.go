@@ -145,7 +145,9 @@ func (l *Leader) Lead(ctx context.Context) error {
 	l.corrections = c.Corrections
 	l.Telemetry.Reset()
 	l.observation = plan.Observation{}
-	l.noEngineSince, l.poolHistory, l.previewHistory = time.Time{}, plan.PoolHistory{}, plan.PreviewHistory{}
+	l.noEngineSince = time.Time{}
+	l.poolHistory = plan.PoolHistory{}
+	l.previewHistory = plan.PreviewHistory{}
 	defer l.clearRound()
 	span := l.inherit(c)
 	g, ctx := errgroup.WithContext(ctx)
@@ -188,7 +190,9 @@ func (l *Leader) rounds(ctx context.Context) error {
 				if pause == 0 {
 					continue
 				}
-				next, changed, reported = time.Now().Add(pause), nil, nil
+				next = time.Now().Add(pause)
+				changed = nil
+				reported = nil
 			} else {
 				l.record(ctx, r.Records)
 				next = l.earlier(next, r.Next, late)
@@ -278,7 +282,8 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 	v, late := l.roundInput(c)
 	l.observation = l.observation.With(v)
 	v.Observation = l.observation
-	v.Grace, v.PreviewHistory = l.Grace, l.previewHistory
+	v.Grace = l.Grace
+	v.PreviewHistory = l.previewHistory
 	if l.Memory != nil {
 		v.Memory = capacity.WithFootprints(l.Memory(), v.Memory)
 	}
@@ -292,13 +297,16 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 		v.Contact[l.Host] = v.Now
 	}
 	if v.Cluster.PoolSpec().HostPool != nil {
-		v.Samples, v.Expected, v.PoolHistory = l.Telemetry.Measured().Samples, l.Expected, l.poolHistory
+		v.Samples = l.Telemetry.Measured().Samples
+		v.Expected = l.Expected
+		v.PoolHistory = l.poolHistory
 	}
 	v.SkipDormant = l.settled.covers(v)
 	if r = plan.Round(v); !v.SkipDormant {
 		l.settled = settledBy(v, r)
 	}
-	l.poolHistory, l.previewHistory = r.NextPoolHistory, r.NextPreviewHistory
+	l.poolHistory = r.NextPoolHistory
+	l.previewHistory = r.NextPreviewHistory
 	l.keep(r)
 	l.yield(ctx, v)
 	return r, late
@@ -407,14 +415,16 @@ func (l *Leader) checkRollback(ctx context.Context, s plan.Step) state.Command {
 func (l *Leader) keep(r plan.Result) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.round, l.at = r, time.Now()
+	l.round = r
+	l.at = time.Now()
 }
 
 // clearRound discards the last round when leadership ends.
 func (l *Leader) clearRound() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.round, l.at = plan.Result{}, time.Time{}
+	l.round = plan.Result{}
+	l.at = time.Time{}
 }
 
 // LastRound returns the time of the last round. It is zero before the first
@@ -431,7 +441,10 @@ func (l *Leader) Round() exchange.Round {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := l.Telemetry.Measured()
-	r.At, r.Decisions, r.Pending, r.Verdicts = l.at, l.round.Decisions, l.round.Pending, l.round.Verdicts
+	r.At = l.at
+	r.Decisions = l.round.Decisions
+	r.Pending = l.round.Pending
+	r.Verdicts = l.round.Verdicts
 	r.Pool = l.round.Pool
 	if l.Memory != nil {
 		r.Memory = capacity.WithFootprints(l.Memory(), r.Memory)

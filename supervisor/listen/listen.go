@@ -205,7 +205,8 @@ func (l *Listeners) URL() string {
 	if !ok {
 		return ""
 	}
-	scheme, host := "http", addr.IP.String()
+	scheme := "http"
+	host := addr.IP.String()
 	if l.options.TLSCert != "" || l.options.Own != nil {
 		scheme = "https"
 	}
@@ -226,7 +227,8 @@ func (l *Listeners) Serve(ctx context.Context, b api.Backend) error {
 	one := func(on net.Listener, opts api.Options) {
 		opts.Log, opts.Stopping, opts.SignIns, opts.Page, opts.Now = log, ctx.Done(), &signIns, l.URL(), l.options.Now
 		g.Go(func() error {
-			opts.CombinedMetrics, opts.Audit = l.options.CombinedMetrics, trail
+			opts.CombinedMetrics = l.options.CombinedMetrics
+			opts.Audit = trail
 			h, err := api.Handler(b, opts)
 			if err != nil {
 				return fmt.Errorf("API on %s: %w", on.Addr(), err)

@@ -151,7 +151,9 @@ func (o *Own) issue(a pki.Authority, at net.IP) error {
 	if err != nil {
 		return err
 	}
-	o.current, o.issuer, o.renewAt = &pair, a.Cert, renewAt
+	o.current = &pair
+	o.issuer = a.Cert
+	o.renewAt = renewAt
 	return nil
 }
 

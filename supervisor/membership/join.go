@@ -120,9 +120,11 @@ func newMember(stateDir, host, advertise, address string, own func() (net.IP, er
 
 // advertised normalizes the operator's --advertise value to "IP:port".
 func advertised(text string, own func() (net.IP, error)) (string, error) {
-	host, port := text, strconv.Itoa(PeerPort)
+	host := text
+	port := strconv.Itoa(PeerPort)
 	if h, p, err := net.SplitHostPort(text); err == nil {
-		host, port = h, p
+		host = h
+		port = p
 	}
 	if host == "" {
 		ip, err := own()
@@ -244,7 +246,8 @@ func Join(ctx context.Context, o JoinOptions) (Joined, error) {
 	if err != nil {
 		return Joined{}, err
 	}
-	m.Cluster, m.Peers = a.Cluster, a.Peers
+	m.Cluster = a.Cluster
+	m.Peers = a.Peers
 	if !slices.Contains(m.Peers, o.To) {
 		m.Peers = append([]string{o.To}, m.Peers...)
 	}

@@ -32,7 +32,8 @@ type Index map[string][]Digest
 // that they are sent in full, because patching one name would change the
 // others.
 func Sum(root string) (Index, error) {
-	index, block := Index{}, make([]byte, blockSize)
+	index := Index{}
+	block := make([]byte, blockSize)
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err

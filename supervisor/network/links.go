@@ -23,7 +23,8 @@ func (n *Network) localProxy(c state.Cluster, l plan.Link) Relay {
 	networks := slices.DeleteFunc(slices.Clone(l.Networks), func(a state.Attachment) bool { return n.lacks(c, l.Service, a.Network) })
 	for k := range networks {
 		// Fixed addresses belong to the instance, not to its proxy.
-		networks[k].IPv4, networks[k].IPv6 = "", ""
+		networks[k].IPv4 = ""
+		networks[k].IPv6 = ""
 	}
 	r := Relay{Service: l.Service, Identity: n.Identity, Networks: networks, Definition: definition(c, l.Service, networks)}
 	r.Name = "supervisord-link-" + l.Service + "-" + r.Definition
@@ -81,7 +82,9 @@ func (n *Network) configure(_ context.Context, c state.Cluster) error {
 	for _, l := range links[n.Host] {
 		config := relay.Config{Endpoints: endpoints(c, l), Instances: n.reachable(ready(c, l.Service, n.Host)), RemoteFirst: l.Shared}
 		if l.Pair != "" {
-			config.Instances, config.Fallback, config.Exclusive = n.reachable(l.Local), l.Fallback, true
+			config.Instances = n.reachable(l.Local)
+			config.Fallback = l.Fallback
+			config.Exclusive = true
 			// The read-only name needs the proxy to choose between two servers.
 			config.Direct = l.Pair == l.Service
 		}
@@ -216,7 +219,8 @@ func (n *Network) reconcileLocked(ctx context.Context, c state.Cluster) error {
 	if err := n.run(ctx, c, wanted, gated); err != nil {
 		return err
 	}
-	n.done, n.doneAt = all, time.Now()
+	n.done = all
+	n.doneAt = time.Now()
 	return nil
 }
 

@@ -169,7 +169,8 @@ func (l *linkCache) of(c state.Cluster) map[string][]plan.Link {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.links == nil || l.index != c.Index {
-		l.index, l.links = c.Index, plan.Links(c)
+		l.index = c.Index
+		l.links = plan.Links(c)
 	}
 	return l.links
 }

@@ -19,7 +19,8 @@ func (n *Network) prepare(ctx context.Context, c state.Cluster, wanted []Relay, 
 			spec := c.ResourcesOn(n.Host, c.In(project).Spec)
 			spec.Volumes = nil
 			err := n.Prepare(ctx, spec)
-			failed[project], errs = err != nil, append(errs, err)
+			failed[project] = err != nil
+			errs = append(errs, err)
 		}
 		return failed[project]
 	}

@@ -31,7 +31,8 @@ func (n *Network) Proxy(ctx context.Context, service string) (Proxy, bool) {
 	if k < 0 {
 		return Proxy{}, false
 	}
-	p, definition := Proxy{Instances: len(links[k].Instances)}, n.localProxy(c, links[k]).Definition
+	p := Proxy{Instances: len(links[k].Instances)}
+	definition := n.localProxy(c, links[k]).Definition
 	n.listOnce(ctx)
 	container, runs := n.running(definition)
 	if !runs {
@@ -42,7 +43,8 @@ func (n *Network) Proxy(ctx context.Context, service string) (Proxy, bool) {
 		// Traffic reports a proxy that does not respond.
 		return p, true
 	}
-	p.Container, p.Ports = container, s.Ports
+	p.Container = container
+	p.Ports = s.Ports
 	for _, e := range s.Endpoints {
 		// The proxy also lists local instances, and may lag behind the state.
 		if e.Problem == "" && slices.ContainsFunc(links[k].Instances, func(i state.Instance) bool { return i.ID == e.Instance }) {
@@ -81,7 +83,8 @@ func (n *Network) listOnce(ctx context.Context) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err == nil && !n.listed {
-		n.relays, n.listed = there, true
+		n.relays = there
+		n.listed = true
 	}
 }
 

@@ -118,5 +118,7 @@ func (n *Network) noteRelays(there []Container) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.gateways, n.relays, n.listed = all, there, true
+	n.gateways = all
+	n.relays = there
+	n.listed = true
 }

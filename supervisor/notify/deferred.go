@@ -34,7 +34,9 @@ func (s *Sender) postpone(ctx context.Context, name string, d deferral, cause er
 			return
 		}
 		st.fail(cause)
-		st.rejected, st.tries, st.retry = true, 0, time.Time{}
+		st.rejected = true
+		st.tries = 0
+		st.retry = time.Time{}
 		s.Log.ErrorContext(ctx, "an email was deferred too often and is not retried", "receiver", name, "err", cause)
 	})
 }

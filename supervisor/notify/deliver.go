@@ -59,7 +59,8 @@ func (s *Sender) update(name string, change func(*standing)) {
 func (s *Sender) settle(ctx context.Context, name string, events []uint64, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st, f := s.standing[name], failureOf(err)
+	st := s.standing[name]
+	f := failureOf(err)
 	switch {
 	case errors.Is(err, state.ErrRefused):
 		// Another host is sending. Check again later.
@@ -74,7 +75,10 @@ func (s *Sender) settle(ctx context.Context, name string, events []uint64, err e
 		st.singly = events[len(events)-1]
 	case f.final:
 		st.fail(err)
-		st.rejected, st.repeat, st.tries, st.retry = true, 0, 0, time.Time{}
+		st.rejected = true
+		st.repeat = 0
+		st.tries = 0
+		st.retry = time.Time{}
 		s.Log.ErrorContext(ctx, "a notification was rejected and is not retried", "receiver", name, "events", events, "err", err)
 	default:
 		st.fail(err)

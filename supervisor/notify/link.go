@@ -16,7 +16,8 @@ func (m message) link(e state.Event) string {
 	if m.ui == "" {
 		return ""
 	}
-	page, subject := m.ui+"/", ""
+	page := m.ui + "/"
+	subject := ""
 	if e.Project != "" {
 		page += "?project=" + url.QueryEscape(e.Project)
 	}

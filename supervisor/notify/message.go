@@ -109,7 +109,8 @@ func (m message) lines() (all []string) {
 		all = append(all, line)
 		for _, symptom := range m.events {
 			if explains(e, symptom) && !listed[symptom.Seq] {
-				all, listed[symptom.Seq] = append(all, indent[1:]+"- "+clean(symptom.Message, 600)), true
+				all = append(all, indent[1:]+"- "+clean(symptom.Message, 600))
+				listed[symptom.Seq] = true
 			}
 		}
 	}

@@ -132,7 +132,8 @@ func (s *Sender) Lead(ctx context.Context) error {
 	s.mu.Lock()
 	for _, st := range s.standing {
 		// A receiver that was unreachable earlier may be reachable now.
-		st.retry, st.tries = time.Time{}, 0
+		st.retry = time.Time{}
+		st.tries = 0
 	}
 	s.mu.Unlock()
 	sending.Go(func() { s.heartbeat(ctx) })
@@ -164,7 +165,8 @@ func (s *Sender) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, st := range s.standing {
-		st.FailingSince, st.Error = time.Time{}, ""
+		st.FailingSince = time.Time{}
+		st.Error = ""
 	}
 }
 
@@ -189,7 +191,8 @@ func (s *Sender) round(ctx context.Context, c state.Cluster, sending *sync.WaitG
 		}
 		if r := c.Spec.Notify.Receivers[name]; !reflect.DeepEqual(r, st.config) {
 			// Earlier failures do not apply to a changed receiver.
-			st.config, st.Type = r, r.Type
+			st.config = r
+			st.Type = r.Type
 			st.succeed(0)
 		}
 		if st.busy || now.Before(st.retry) {
@@ -228,7 +231,11 @@ func (st *standing) fail(err error) {
 }
 
 func (st *standing) succeed(sent int) {
-	st.FailingSince, st.Error, st.tries, st.retry, st.rejected = time.Time{}, "", 0, time.Time{}, false
+	st.FailingSince = time.Time{}
+	st.Error = ""
+	st.tries = 0
+	st.retry = time.Time{}
+	st.rejected = false
 	if sent > 0 {
 		st.Sent++
 		st.LastSent = time.Now().UTC()
@@ -260,7 +267,8 @@ func (s *Sender) record(ctx context.Context, name string, done *state.FinishDeli
 // that are not refreshed and loses all alerts on restart.
 func (s *Sender) refresh(ctx context.Context, name string) error {
 	c, _ := s.Cluster.Current()
-	r, d := c.Spec.Notify.Receivers[name], state.Delivery{}
+	r := c.Spec.Notify.Receivers[name]
+	d := state.Delivery{}
 	d, _ = c.Deliveries.Get(name)
 	var open []state.Event
 	for a := range c.Alerts.Values() {

@@ -58,7 +58,8 @@ func answerOf[T any](value T, err error) answer[T] {
 	if err != nil {
 		a.Error = err.Error()
 		if e, ok := errors.AsType[*exchange.NotLeaderError](err); ok {
-			a.NotLeader, a.Leader = true, e.Address
+			a.NotLeader = true
+			a.Leader = e.Address
 		}
 	}
 	return a

@@ -31,7 +31,8 @@ type reportBody struct {
 // JSON, the report is sent again, and later reports are sent as JSON until the
 // host responds in CBOR.
 func (c *Client) Report(ctx context.Context, address string, r exchange.Report) error {
-	e, body := encodingCBOR, reportBody{Report: r}
+	e := encodingCBOR
+	body := reportBody{Report: r}
 	if old := c.jsonLeader.Load(); old != nil && *old == address {
 		e = encodingJSON
 	} else if len(r.Traffic) > 0 {
@@ -138,7 +139,9 @@ func (s *sharedRound) get(ctx context.Context, l Leader, e encoding) (body []byt
 			return nil, false, err
 		}
 	}
-	s.body, s.zipped, s.built = body, zipped, time.Now()
+	s.body = body
+	s.zipped = zipped
+	s.built = time.Now()
 	return body, zipped, nil
 }
 

@@ -56,7 +56,9 @@ func unpackTraffic(data []byte) (map[string]accesslog.Counts, error) {
 		for class := range c.Classes {
 			c.Classes[class] = u.number()
 		}
-		c.Clients, c.Buckets, c.Abandoned = unpackList(&u, &clients), unpackList(&u, &buckets), unpackList(&u, &buckets)
+		c.Clients = unpackList(&u, &clients)
+		c.Buckets = unpackList(&u, &buckets)
+		c.Abandoned = unpackList(&u, &buckets)
 		c.Fine = unpackList(&u, &buckets)
 		if all.bad = all.bad || u.bad; all.bad {
 			break
@@ -97,10 +99,12 @@ func (u *unpacker) number() uint64 {
 	if u.rest == "" {
 		return 0
 	}
-	n, size := uint64(u.rest[0]), 1
+	n := uint64(u.rest[0])
+	size := 1
 	if n >= 0x80 {
 		if n, size = binary.Uvarint([]byte(u.rest[:min(len(u.rest), binary.MaxVarintLen64)])); size <= 0 {
-			u.rest, u.bad = "", true
+			u.rest = ""
+			u.bad = true
 			return 0
 		}
 	}
@@ -112,7 +116,8 @@ func (u *unpacker) number() uint64 {
 func (u *unpacker) length() int {
 	n := u.number()
 	if n > uint64(len(u.rest)) {
-		u.rest, u.bad = "", true
+		u.rest = ""
+		u.bad = true
 		return 0
 	}
 	return int(n)
@@ -120,6 +125,7 @@ func (u *unpacker) length() int {
 
 func (u *unpacker) text() (s string) {
 	n := u.length()
-	s, u.rest = u.rest[:n], u.rest[n:]
+	s = u.rest[:n]
+	u.rest = u.rest[n:]
 	return s
 }

@@ -131,18 +131,22 @@ func orderOf(c state.Cluster, name string) (o wanted, at time.Time) {
 	case order.Demanded:
 		o.Why = "an operator requested it"
 	case !has:
-		o.Why, at = "there is no certificate yet", firstAttempt
+		o.Why = "there is no certificate yet"
+		at = firstAttempt
 	case !order.Began.IsZero() && order.Ended.IsZero():
-		o.Why, at = "its last order did not complete", order.Next
+		o.Why = "its last order did not complete"
+		at = order.Next
 	case cert.CA == "":
 		o.Why, at = "the imported certificate is due for renewal", cert.RenewalDue()
 		if firstAttempt.After(at) {
 			at = firstAttempt
 		}
 	case cert.CA != c.Main().Spec.TLS.CA:
-		o.Why, at = "the compose file specifies a different CA", order.Next
+		o.Why = "the compose file specifies a different CA"
+		at = order.Next
 	default:
-		o.Why, at = "it is due for renewal", cert.RenewAt
+		o.Why = "it is due for renewal"
+		at = cert.RenewAt
 		if order.Next.After(at) {
 			at = order.Next
 		}

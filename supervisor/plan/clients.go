@@ -121,7 +121,8 @@ func (j releaseJudge) dependencyTrial(site state.Service) releaseTrial {
 	}
 	slices.SortStableFunc(t.suspects, func(a, b state.Service) int { return cmpBool(!a.Stateful, !b.Stateful) })
 	all := j.responses[site.Name]
-	t.old, t.fresh = all[:len(all)-len(from(all, j.cluster.Rollout.Began))], from(all, first)
+	t.old = all[:len(all)-len(from(all, j.cluster.Rollout.Began))]
+	t.fresh = from(all, first)
 	if len(t.suspects) > 0 && t.suspects[0].Stateful && site.Hash != j.good.Services[site.Name].Hash {
 		// The site's old instances may be unable to use the new database, as after a change of its
 		// password. A pause would leave them serving, and the release replaces them.
@@ -138,10 +139,12 @@ func (j releaseJudge) try(t releaseTrial) string {
 	if j.now.Sub(t.fresh[len(t.fresh)-1].At) > TrafficWindow {
 		return ""
 	}
-	newest, monitor := j.cluster.Rollout.Began, time.Duration(0)
+	newest := j.cluster.Rollout.Began
+	monitor := time.Duration(0)
 	for _, s := range t.suspects {
 		_, at := readyTimes(j.cluster, s)
-		newest, monitor = later(newest, at), max(monitor, cmp.Or(s.Update.Monitor, state.DefaultMonitor))
+		newest = later(newest, at)
+		monitor = max(monitor, cmp.Or(s.Update.Monitor, state.DefaultMonitor))
 	}
 	// Latency counts only at a comparable load.
 	warming := from(t.fresh, newest)

@@ -83,7 +83,8 @@ const selfDoubtFactor = 3
 // doubtsItself reports whether most permanent hosts have fallen silent, together or in turn. The
 // leader would have lost its majority if they were down, so the fault is probably its own.
 func doubtsItself(d *draft) bool {
-	permanent, silent := 0, 0
+	permanent := 0
+	silent := 0
 	for h := range d.Cluster.Hosts.Values() {
 		if d.Cluster.InPool(h.Name) {
 			continue

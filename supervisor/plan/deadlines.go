@@ -39,7 +39,9 @@ func (r *round) enforceDeadlines() {
 
 // overdue returns what an update of services is waiting for, or "" if it has time left.
 func (r *round) overdue(services []string, began time.Time) string {
-	last, timeouts, queued := began, time.Duration(0), false
+	last := began
+	timeouts := time.Duration(0)
+	queued := false
 	for _, name := range services {
 		s := r.Cluster.Spec.Services[name]
 		if t, _ := r.Cluster.Takeovers.Get(name); t.State != "" && adoptionUndecided(r.Cluster, s) != "" {
@@ -56,7 +58,8 @@ func (r *round) overdue(services []string, began time.Time) string {
 		inHooks := hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)
 		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod()+inHooks)
 	}
-	limit, tasks := progressDeadline+timeouts, slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
+	limit := progressDeadline + timeouts
+	tasks := slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
 	working := slices.ContainsFunc(runningJobs(r.Cluster), func(i state.Instance) bool { return !r.Cluster.OnLostHost(i) })
 	if working || queued || (len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0) {
 		limit = max(limit, workDeadline)
@@ -79,14 +82,16 @@ func (r *round) obstacle(services []string) string {
 	if pending := r.Cluster.Rollout.Restores; len(pending) > 0 {
 		return pending[0].Service + ": " + r.Pending[pending[0].Service]
 	}
-	cause, latest := "", state.Stage("")
+	cause := ""
+	latest := state.Stage("")
 	for _, name := range services {
 		stage := r.stages[name]
 		if !latest.Before(stage) || (stage == state.StageVerdict && r.converged(r.Cluster.Spec.Services[name])) {
 			continue
 		}
 		unobserved := r.Observation.obstacle(r.Cluster, name)
-		cause, latest = name+": "+cmp.Or(r.Pending[name], r.doubts[name], unobserved, whyUnfinished(r.Cluster, name)), stage
+		cause = name + ": " + cmp.Or(r.Pending[name], r.doubts[name], unobserved, whyUnfinished(r.Cluster, name))
+		latest = stage
 	}
 	return cmp.Or(cause, "waiting for every host's nginx to apply the release")
 }

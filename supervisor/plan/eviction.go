@@ -111,7 +111,8 @@ func (r *round) reclaim(host, service string, memory int64) bool {
 	r.drainReserves(reserves)
 	r.reclaiming[service]++
 	room.Memory -= memory
-	missing, here := -room.Memory, r.Cluster.OnHost(host)
+	missing := -room.Memory
+	here := r.Cluster.OnHost(host)
 	var victims []state.Instance
 	// A sidecar leaves with its owner.
 	held := map[string]int64{}
@@ -120,7 +121,8 @@ func (r *round) reclaim(host, service string, memory int64) bool {
 		if i.Owner != "" {
 			unit, _ = r.Cluster.Instances.Get(i.Owner)
 		}
-		preview, leaving := r.Cluster.InPreview(i.Service), !unit.Active() && unit.Phase != state.Parked
+		preview := r.Cluster.InPreview(i.Service)
+		leaving := !unit.Active() && unit.Phase != state.Parked
 		switch {
 		case i.Phase == state.Done:
 		case leaving && (preview || (r.reclaiming[unit.Service] > 0 && !unit.Parking)):
@@ -185,6 +187,7 @@ func evictionOrder(c state.Cluster, a, b state.Instance) int {
 // mayDisplace reports whether the project of a view gains memory by removing a parked instance. That
 // excludes projects with a higher priority, and memory that Room.available already includes.
 func mayDisplace(c state.Cluster, parked state.Instance) bool {
-	own, other := priorityOf(c, c.Scope()), priorityOf(c, c.ProjectOf(parked.Service))
+	own := priorityOf(c, c.Scope())
+	other := priorityOf(c, c.ProjectOf(parked.Service))
 	return own == other || (own == priorityMain && other == priorityPermanent)
 }

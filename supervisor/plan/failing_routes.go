@@ -23,7 +23,8 @@ func (r *round) judgeRoutes() bool {
 		if len(suspects) == 0 {
 			continue
 		}
-		newest, monitor := ro.Began, time.Duration(0)
+		newest := ro.Began
+		monitor := time.Duration(0)
 		for _, s := range suspects {
 			_, at := readyTimes(r.Cluster, s)
 			newest = later(newest, at)

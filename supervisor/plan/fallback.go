@@ -103,7 +103,8 @@ func (r *round) repair(s state.Service, want int) {
 		// An old instance above the minimum would only keep the release from ending.
 		want = min(want, r.floor(s))
 	}
-	failing, have := newKeepsFailing(r.Cluster, s), 0
+	failing := newKeepsFailing(r.Cluster, s)
+	have := 0
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Active() && (!failing || i.Revision != s.Hash) {
 			have++

@@ -46,7 +46,8 @@ func (r *round) retireSurplus(s state.Service, want int) {
 	all := r.byHost(s)
 	for h := range r.Cluster.Hosts.Values() {
 		for n, i := range all[h.Name] {
-			best, why := all[h.Name][0], r.unwanted(s, i)
+			best := all[h.Name][0]
+			why := r.unwanted(s, i)
 			switch {
 			case i.IsAdopted() && why == "":
 			case !s.Eligible(h):

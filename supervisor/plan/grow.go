@@ -22,7 +22,8 @@ func (r *round) grow(s state.Service, desired int) {
 	if newKeepsFailing(r.Cluster, s) || r.doubts[s.Name] != "" {
 		r.repair(s, desired)
 	}
-	n, want := r.count(s), desired
+	n := r.count(s)
+	want := desired
 	if want > 0 && !r.inUpdateDelay(s) {
 		want += r.surge(s, n.outdated)
 	}
@@ -107,7 +108,8 @@ func awaitsStart(c state.Cluster, s state.Service) string {
 			continue
 		}
 		// A completed job counts as having started.
-		up, word := c.Completed(d.Service), "has not started"
+		up := c.Completed(d.Service)
+		word := "has not started"
 		if d.Healthy {
 			word = "is not ready"
 		}

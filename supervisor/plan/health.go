@@ -31,7 +31,8 @@ func (r *round) health(s state.Service) {
 // A stateful instance is left running. A failed check does not tell a hung process
 // from crash recovery or a long load, and a restart would start that work over.
 func (r *round) heal(s state.Service) (suspicion string) {
-	ready, busy := 0, 0
+	ready := 0
+	busy := 0
 	var unhealthy []state.Instance
 	for i := range r.Cluster.Replicas(s.Name) {
 		switch {
@@ -118,7 +119,8 @@ func (r *round) suspect(finding state.Suspect) {
 // disproved reports whether there is evidence against a suspicion. A lack of ready instances is no
 // evidence. Only earlier versions suspect a single instance, which is now avoided instead.
 func (r *round) disproved(s state.Suspicion) bool {
-	healthy, unhealthy := 0, 0
+	healthy := 0
+	unhealthy := 0
 	for i := range r.Cluster.Replicas(s.Service) {
 		switch {
 		case i.Phase != state.Ready:

@@ -54,7 +54,8 @@ const (
 // errors and of slow requests. A difference counts if it is both large enough
 // to matter and statistically significant, by the same test as in a rollout.
 func Judge(t Trial) Verdict {
-	c, s := t.Canary, t.Stable
+	c := t.Canary
+	s := t.Stable
 	if c.Sent() < judgeLeast || s.Sent() < judgeLeast {
 		return Verdict{Why: fmt.Sprintf("too few requests to compare: %d to the canary and %d to the other instances; each side needs %d", c.Sent(), s.Sent(), judgeLeast)}
 	}
@@ -70,7 +71,8 @@ func Judge(t Trial) Verdict {
 	if timedC < judgeLeast || timedS < judgeLeast {
 		return Verdict{Why: fmt.Sprintf("%s; too few timed requests to compare latency: %d to the canary and %d to the other instances; each side needs %d", errors, timedC, timedS, judgeLeast)}
 	}
-	shareC, shareS := float64(slowC)/float64(timedC), float64(slowS)/float64(timedS)
+	shareC := float64(slowC) / float64(timedC)
+	shareS := float64(slowS) / float64(timedS)
 	slow := fmt.Sprintf("%s of its requests take longer than %s, %s of the others'", percent(shareC), state.Brief(within), percent(shareS))
 	if shareC-shareS > judgeMoreSlow && significance(fraction{slowC, timedC}, fraction{slowS, timedS}) > judgeZ {
 		return Verdict{Known: true, Worse: true, Why: "the canary is slower: " + slow}

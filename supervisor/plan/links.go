@@ -46,7 +46,8 @@ func Links(c state.Cluster) map[string][]Link {
 		return links
 	}
 	// An older daemon would not open its gateway for a shared link.
-	hosts, upgraded := residents(c), c.Supports(stateformat.Names)
+	hosts := residents(c)
+	upgraded := c.Supports(stateformat.Names)
 	for name, s := range namedServices(c) {
 		networks := named(s)
 		if len(networks) == 0 || !callable(s) || paired(c, s) {
@@ -145,7 +146,8 @@ func Gated(c state.Cluster, links map[string][]Link, host string) []string {
 // starts. That is the case if they share a network and other does not itself
 // depend on service. Databases wait only for their declared dependencies.
 func Needs(spec state.Spec, service, other string) bool {
-	s, o := spec.Services[service], spec.Services[other]
+	s := spec.Services[service]
+	o := spec.Services[other]
 	depends := func(on string) func(state.Dependency) bool {
 		return func(d state.Dependency) bool { return d.Service == on }
 	}

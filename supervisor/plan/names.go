@@ -51,13 +51,15 @@ func callable(s state.Service) bool {
 func networkUse(spec state.Spec, service, network string) (shared, managed bool) {
 	for _, n := range spec.Networks {
 		if n.Name == network {
-			shared, managed = n.External, n.Driver != "" && n.Driver != "bridge"
+			shared = n.External
+			managed = n.Driver != "" && n.Driver != "bridge"
 		}
 	}
 	for name, other := range spec.Services {
 		for _, a := range other.Container.Networks {
 			if a.Network == network && name != service {
-				shared, managed = true, managed || a.IPv4 != "" || a.IPv6 != ""
+				shared = true
+				managed = managed || a.IPv4 != "" || a.IPv6 != ""
 			}
 		}
 	}

@@ -190,16 +190,20 @@ func (r *round) evictParked(s state.Service) bool {
 // evictParkedOn is evictParked on one of the given hosts. It returns that host, or "" if none would help.
 func (r *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 	_, need := Need(s)
-	best, least := "", 0
+	best := ""
+	least := 0
 	for _, name := range hosts {
-		held, n := r.free[name].available(s.Project)+leavingMemory(r.Cluster, name), 0
+		held := r.free[name].available(s.Project) + leavingMemory(r.Cluster, name)
+		n := 0
 		for parked := parkedOn(r.Cluster, name); n < len(parked) && held < need; n++ {
 			held += memoryOf(r.Cluster, parked[n])
 		}
 		roomy := *r.free[name]
-		roomy.Memory, roomy.shares = need, shares{}
+		roomy.Memory = need
+		roomy.shares = shares{}
 		if held >= need && roomy.lacks(s, r.requiredHost(s)) == "" && (best == "" || n < least) {
-			best, least = name, n
+			best = name
+			least = n
 		}
 	}
 	for _, i := range parkedOn(r.Cluster, best)[:least] {

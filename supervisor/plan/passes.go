@@ -231,7 +231,8 @@ func (v View) only(reads []Fact) View {
 		v.Frames = nil
 	}
 	if !slices.Contains(reads, FactTraffic) {
-		v.Traffic, v.Responses = nil, nil
+		v.Traffic = nil
+		v.Responses = nil
 		v.Avoided = nil
 		v.Excess = nil
 		v.FailingRoutes = nil
@@ -243,16 +244,22 @@ func (v View) only(reads []Fact) View {
 		v.NoEngine = nil
 	}
 	if !slices.Contains(reads, FactDays) {
-		v.Memory, v.Foreseen, v.Expected = nil, nil, nil
+		v.Memory = nil
+		v.Foreseen = nil
+		v.Expected = nil
 	}
 	if !slices.Contains(reads, FactHosts) {
-		v.Hosts, v.Samples, v.PoolHistory = nil, nil, PoolHistory{}
+		v.Hosts = nil
+		v.Samples = nil
+		v.PoolHistory = PoolHistory{}
 	}
 	if !slices.Contains(reads, FactActivity) {
-		v.QuietSince, v.Queues = nil, nil
+		v.QuietSince = nil
+		v.Queues = nil
 	}
 	if !slices.Contains(reads, FactWork) {
-		v.Work, v.WorkDue = nil, time.Time{}
+		v.Work = nil
+		v.WorkDue = time.Time{}
 	}
 	if !slices.Contains(reads, FactClocks) {
 		v.Clocks = nil

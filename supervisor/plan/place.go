@@ -166,7 +166,8 @@ func (rooms Rooms) without(engines map[string]string) Rooms {
 func (rooms Rooms) under(use map[string]HostUse) Rooms {
 	for name, u := range use {
 		if room, ok := rooms[name]; ok {
-			room.Full, room.DiskFull = u.full(), u.Disk >= fullDisk
+			room.Full = u.full()
+			room.DiskFull = u.Disk >= fullDisk
 		}
 	}
 	return rooms

@@ -83,10 +83,13 @@ func (r *round) completePoolInput() {
 
 // addPoolMachines adds the capacity of the hosts, and sorts the machines by phase.
 func (r *round) addPoolMachines() {
-	in, c := r.pool, r.Cluster
-	all, occupants := r.settledRooms(), poolOccupants(r.Cluster)
+	in := r.pool
+	c := r.Cluster
+	all := r.settledRooms()
+	occupants := poolOccupants(r.Cluster)
 	in.rooms, in.resumable, in.Total = maps.Clone(all), all, c.Machines.Len()
-	in.template, in.unsized = newMachineRoom(c), unsizedMachineRoom(c)
+	in.template = newMachineRoom(c)
+	in.unsized = unsizedMachineRoom(c)
 	moveTime := func(service string) time.Duration {
 		if s := serviceOf(c, service); !s.Global {
 			return r.TimeToServe[service] + s.Drain
@@ -122,7 +125,8 @@ func (r *round) addPoolMachines() {
 
 // addPoolWork adds the services that wait for capacity, and the scheduled jobs that ran recently.
 func (r *round) addPoolWork() {
-	in, c := r.pool, r.Cluster
+	in := r.pool
+	c := r.Cluster
 	for _, name := range sortedNames(r.blocked) {
 		// Missing replicas are part of the demand already.
 		s := r.blocked[name]
@@ -244,7 +248,8 @@ func stalledOn(c state.Cluster, now time.Time, m state.Machine, here []state.Ins
 		if i.Phase != state.Ready || i.Role != state.RoleServing || i.Owner != "" || c.InPreview(i.Service) {
 			continue
 		}
-		s, last := definitionOf(c, i), m.PhaseAt
+		s := definitionOf(c, i)
+		last := m.PhaseAt
 		for other := range c.Replicas(i.Service) {
 			if other.Phase == state.Ready {
 				last = later(last, other.PhaseAt)

@@ -57,7 +57,8 @@ func (r *round) measureDemand() {
 	if next.demands.Interrupted(r.Now) {
 		next = PoolHistory{}
 	}
-	next.demands, next.noEngine = in.History, r.NextPoolHistory.noEngine
+	next.demands = in.History
+	next.noEngine = r.NextPoolHistory.noEngine
 	r.NextPoolHistory = next
 	r.balance()
 }
@@ -116,15 +117,18 @@ func (m *cpuMeter) coresOf(s state.Service) float64 {
 		sample, age := m.Samples[i.ID], m.Now.Sub(i.PhaseAt)
 		if m.Now.Sub(sample.At) > maxAge {
 			if age > maxAge {
-				m.unmeasured, m.usage[i.Host] = i.Host, math.NaN()
+				m.unmeasured = i.Host
+				m.usage[i.Host] = math.NaN()
 			}
 			continue
 		}
 		m.usage[i.Host] += sample.CPUCores
 		if age < policy.WarmUp {
-			warming, warmingCores = warming+1, warmingCores+sample.CPUCores
+			warming = warming + 1
+			warmingCores = warmingCores + sample.CPUCores
 		} else {
-			warm, warmCores = warm+1, warmCores+sample.CPUCores
+			warm = warm + 1
+			warmCores = warmCores + sample.CPUCores
 		}
 	}
 	return warmCores + min(warmingCores, warming*warmCores/max(1, warm))
@@ -133,7 +137,8 @@ func (m *cpuMeter) coresOf(s state.Service) float64 {
 // fixedLoad returns Demand.Fixed, once usage includes all workloads. On pool hosts only global
 // services count, so that a machine that is busy with its own setup does not call for the next one.
 func (m *cpuMeter) fixedLoad() map[string]float64 {
-	measured, last := map[string]float64{}, m.PoolHistory.demands.Last()
+	measured := map[string]float64{}
+	last := m.PoolHistory.demands.Last()
 	for h := range m.Cluster.Hosts.Values() {
 		switch use, reported := m.Hosts[h.Name]; {
 		case h.IsLost():
@@ -173,9 +178,11 @@ func (r *round) demandOf(s state.Service, cores float64) pool.ServiceDemand {
 	if !decided || scale.Hold != nil {
 		return need
 	}
-	in, d := record.Input, record.Decision
+	in := record.Input
+	d := record.Decision
 	if d.Reason == autoscale.ReasonBottleneck && !r.starved(s) {
-		need.Count, need.Reason = min(need.Count, max(n.active, in.Policy.Min, in.Scheduled.Min)), pool.Bottleneck
+		need.Count = min(need.Count, max(n.active, in.Policy.Min, in.Scheduled.Min))
+		need.Reason = pool.Bottleneck
 		return need
 	}
 	most := in.Policy.Max

@@ -107,7 +107,8 @@ func newPoolSimulation(ctx context.Context, s PoolScenario) *poolSimulation {
 	r := newRound(View{Cluster: c})
 	start := assumedStart
 	for _, name := range sortedNames(c.Spec.Services) {
-		def, load := r.withSidecars(c.Spec.Services[name]), s.Loads[name]
+		def := r.withSidecars(c.Spec.Services[name])
+		load := s.Loads[name]
 		if !isWorkload(c, def) {
 			sim.reserve(def)
 			continue
@@ -132,9 +133,11 @@ func (sim *poolSimulation) reserve(s state.Service) {
 		return
 	}
 	if s.Global {
-		s.Replicas, s.Placement.MaxPerHost = len(sim.rooms), 1
+		s.Replicas = len(sim.rooms)
+		s.Placement.MaxPerHost = 1
 	} else if s.HasStandby() {
-		s.Replicas, s.Placement.MaxPerHost = 2, 1
+		s.Replicas = 2
+		s.Placement.MaxPerHost = 1
 	}
 	p := packing{rooms: sim.rooms, unplaced: map[string]int{}}
 	p.place(s, s.Replicas)
@@ -149,13 +152,15 @@ func (sim *poolSimulation) demandAt(at time.Duration) (d pool.Demand, recorded b
 	d = pool.Demand{At: sim.Now, Services: map[string]pool.ServiceDemand{}}
 	for n := range sim.workloads {
 		w := &sim.workloads[n]
-		need, load := pool.ServiceDemand{Count: w.Replicas}, sim.loads[w.Name]
+		need := pool.ServiceDemand{Count: w.Replicas}
+		load := sim.loads[w.Name]
 		step := int(at / max(1, load.Step))
 		if load.Step > 0 && step < len(load.Moments) && !math.IsNaN(load.Moments[step].CPU) {
 			if w.Autoscale != nil {
 				need.Count = sim.counts[w.Name][step]
 			}
-			need.Cores, recorded = min(load.Moments[step].CPU, float64(need.Count))*sim.coresPerInstance(w), true
+			need.Cores = min(load.Moments[step].CPU, float64(need.Count)) * sim.coresPerInstance(w)
+			recorded = true
 		}
 		d.Services[w.Name] = need
 	}
@@ -225,7 +230,8 @@ func (sim *poolSimulation) unserved(p packing, d pool.Demand) (cores float64) {
 	loads := make([]float64, len(p.sorted))
 	for _, w := range p.heaviest {
 		// The instances that have room get the entire load.
-		needed, placed := d.Services[w.Name].Cores, float64(p.rooms.count(w.Name))
+		needed := d.Services[w.Name].Cores
+		placed := float64(p.rooms.count(w.Name))
 		each := min(needed/max(1, placed), sim.coresPerInstance(w))
 		cores += needed - placed*each
 		for n, room := range p.sorted {
@@ -245,7 +251,8 @@ func (sim *poolSimulation) unserved(p packing, d pool.Demand) (cores float64) {
 func (sim *poolSimulation) growConstant(d pool.Demand) {
 	p := sim.pack(sim.constant, d, pool.LimitToAdd())
 	for sim.unserved(p, d) > 0 {
-		rooms, name := maps.Clone(p.rooms), "machine "+strconv.Itoa(sim.out.FixedMachines)
+		rooms := maps.Clone(p.rooms)
+		name := "machine " + strconv.Itoa(sim.out.FixedMachines)
 		rooms[name] = sim.template.named(name)
 		larger := sim.pack(rooms, d, pool.LimitToAdd())
 		if sim.unserved(larger, d) > sim.unserved(p, d)-pool.IdleCores {

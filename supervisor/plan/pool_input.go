@@ -45,7 +45,8 @@ func (in *poolInput) decide() pool.Decision {
 
 // predict implements pool.Input.Pack.
 func (in *poolInput) predict(change pool.Change, d pool.Demand, limit pool.Limit) pool.Packing {
-	rooms, template := maps.Clone(in.rooms), in.template
+	rooms := maps.Clone(in.rooms)
+	template := in.template
 	for _, name := range change.Without {
 		delete(rooms, name)
 	}

@@ -18,11 +18,13 @@ type move struct {
 // PoolAddAbove or whose memory is claimed. Each service moves one instance at a time.
 // A move continues even if the load falls meanwhile.
 func (r *round) balance() {
-	in, k := r.pool, r.NextPoolHistory.claim
+	in := r.pool
+	k := r.NextPoolHistory.claim
 	if room, claimed := r.free[k.host]; claimed {
 		room.claim = k
 	}
-	rooms, moves := r.settledRooms(), map[string]move{}
+	rooms := r.settledRooms()
+	moves := map[string]move{}
 	for service, m := range r.NextPoolHistory.moves {
 		if i, _ := r.Cluster.Instances.Get(m.id); i.Phase == state.Ready && rooms[i.Host] != nil && r.Now.Before(m.until) {
 			moves[service] = m
@@ -33,9 +35,11 @@ func (r *round) balance() {
 	p := newPacking(rooms, in.workloads, in.Demand)
 	for name, room := range p.rooms {
 		free := r.free[name]
-		free.load, free.cores = room.load, room.cores
+		free.load = room.load
+		free.cores = room.cores
 		// A move must not wait for other instances to leave.
-		room.Memory, room.NoEngine = free.available(""), free.NoEngine
+		room.Memory = free.available("")
+		room.NoEngine = free.NoEngine
 	}
 	idle := func(w *workload) bool { return moves[w.Name].id == "" && r.atRest(w.Service) }
 	start := func(w *workload, host, why string) {
@@ -71,7 +75,8 @@ func (r *round) evictForMove(p packing, allowed func(*workload) bool) {
 	parked := false
 	for i := range r.Cluster.Instances.Values() {
 		if room, known := p.rooms[i.Host]; known && i.Role == state.RoleSpare && !i.Active() && mayDisplace(r.Cluster, i) {
-			room.Memory, parked = room.Memory+memoryOf(r.Cluster, i), true
+			room.Memory = room.Memory + memoryOf(r.Cluster, i)
+			parked = true
 		}
 	}
 	if !parked {
@@ -106,7 +111,8 @@ func (r *round) separates(s state.Service, host string, perHost map[string]int) 
 		}
 		return ""
 	}
-	hosts, zones := 0, map[string]bool{}
+	hosts := 0
+	zones := map[string]bool{}
 	for name := range perHost {
 		if name != host {
 			hosts, zones[zone(name)] = hosts+1, true
@@ -166,7 +172,8 @@ func (r *round) claimAmong(rooms Rooms, s state.Service, home string) claim {
 		if rooms[h.Name] == nil {
 			continue
 		}
-		k, predecessor := claim{h.Name, s.Name, s.Container.Resources.Memory()}, false
+		k := claim{h.Name, s.Name, s.Container.Resources.Memory()}
+		predecessor := false
 		var gone []state.Instance
 		for _, i := range c.OnHost(h.Name) {
 			switch {
@@ -176,7 +183,8 @@ func (r *round) claimAmong(rooms Rooms, s state.Service, home string) claim {
 			case i.Service != s.Name && r.canLeave(serviceOf(c, i.Service), h.Name):
 				gone = append(gone, i)
 			case i.Service == s.Name && stopsFirst && !predecessor && superseded(c.Spec.Services[s.Name], i):
-				gone, predecessor = append(gone, i), true
+				gone = append(gone, i)
+				predecessor = true
 				k.memory -= r.withSidecars(definitionOf(c, i)).Container.Resources.Memory()
 			}
 		}

@@ -50,7 +50,8 @@ func (r *Room) bears(service string) bool {
 
 // relieves reports whether moving an instance with the given usage from another host to r is worth a start.
 func (r *Room) relieves(from *Room, cores float64) bool {
-	after, gain := r.utilization(cores), 0.05
+	after := r.utilization(cores)
+	gain := 0.05
 	if after > PoolAddAbove {
 		gain = 0.1
 	}
@@ -104,7 +105,8 @@ func newPacking(rooms Rooms, workloads []workload, d pool.Demand) packing {
 	slices.SortStableFunc(p.heaviest, func(a, b *workload) int { return cmp.Compare(cores[b.Name], cores[a.Name]) })
 	for _, name := range slices.Sorted(maps.Keys(rooms)) {
 		room := rooms[name].clone()
-		room.cores, room.load = cores, d.Fixed[name]
+		room.cores = cores
+		room.load = d.Fixed[name]
 		if room.inPool() {
 			room.load = d.Fixed[pool.AnyPoolHost]
 		}
@@ -215,7 +217,8 @@ func (p *packing) judge(limit pool.Limit) {
 		var load, cpus float64
 		for _, other := range p.sorted {
 			if other.Instances[main.Name] > 0 {
-				load, cpus = load+other.load, cpus+other.Host.CPUs
+				load = load + other.load
+				cpus = cpus + other.Host.CPUs
 			}
 		}
 		if load > limit.Utilization*cpus || room.utilization(0) > limit.Utilization+unevenness {

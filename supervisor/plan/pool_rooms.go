@@ -50,7 +50,8 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 		replicas   int
 		autoscaled bool
 	}
-	permanent, dependencies := map[definition]bool{}, map[definition]string{}
+	permanent := map[definition]bool{}
+	dependencies := map[definition]string{}
 	return func(s state.Service) string {
 		if s.Project != "" && !s.Global && s.SidecarOf() == "" && c.InPreview(s.Name) {
 			return "is a pool host, which takes no previews"
@@ -66,7 +67,8 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 			dependencies[key] = hostDependency(c, s)
 		}
 		// An image that is in no registry was built for the permanent hosts.
-		pin, wanted := s.Pin(), s.Container.Settings.Platform
+		pin := s.Pin()
+		wanted := s.Container.Settings.Platform
 		if !native && !strings.HasPrefix(wanted, platform) && (wanted != "" || (pin.Image != "" && pin.Digest == "")) {
 			return "runs " + platform + ", which the image is not built for"
 		}

@@ -68,7 +68,8 @@ func currentProject(c state.Cluster) state.Project {
 func (s Step) RollBack() (project string, back state.RollBack, ok bool) {
 	cmd := s.Command
 	if scoped, wrapped := cmd.(state.InProject); wrapped {
-		project, cmd = scoped.Project, scoped.Command
+		project = scoped.Project
+		cmd = scoped.Command
 	}
 	back, ok = cmd.(state.RollBack)
 	return project, back, ok

@@ -369,7 +369,8 @@ func (r *round) victim(s state.Service, mayServe bool, spared []string) state.In
 		}
 	}
 	separates := func(i state.Instance) bool { return perHost[i.Host] == 1 && r.separates(s, i.Host, perHost) }
-	stake, crowds := stakes(r.draft, s, candidates), zoneCrowds(r.Cluster, s, perHost)
+	stake := stakes(r.draft, s, candidates)
+	crowds := zoneCrowds(r.Cluster, s, perHost)
 	return slices.MinFunc(candidates, func(a, b state.Instance) int {
 		return cmp.Or(
 			cmpBool(surplusOn(r.Cluster, s, a.Host, perHost[a.Host]), surplusOn(r.Cluster, s, b.Host, perHost[b.Host])),

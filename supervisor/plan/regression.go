@@ -127,7 +127,8 @@ func (y symptom) proof(old, fresh []Second) string {
 		if !persists {
 			continue
 		}
-		why, during := y.worse(old, window, provenZ), from(old, window[0].At)
+		why := y.worse(old, window, provenZ)
+		during := from(old, window[0].At)
 		if why != "" && !hasOutage(during, errorSymptom().sum(old[:len(old)-len(during)]).rate()) {
 			return why
 		}
@@ -139,7 +140,8 @@ func (y symptom) proof(old, fresh []Second) string {
 // responses, or returns "" if the difference is small, may be chance, or has a cause
 // that affected the old instances too.
 func (y symptom) worse(old, window []Second, z float64) string {
-	was, is := y.sum(old), y.sum(window)
+	was := y.sum(old)
+	is := y.sum(window)
 	if is.bad < 2 || is.rate() <= max(was.rate()+y.margin, regressionFactor*was.rate()) || significance(is, was) < z {
 		return ""
 	}

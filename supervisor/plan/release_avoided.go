@@ -63,7 +63,8 @@ func servesWell(d *draft, i state.Instance) bool {
 // avoidanceProves reports whether an instance has been avoided for longer than a cold start, an outage
 // of a dependency or of its host, or a full CPU explains.
 func avoidanceProves(d *draft, site state.Service, i state.Instance) bool {
-	a, persists := d.Avoided[i.ID], avoidedPersists
+	a := d.Avoided[i.ID]
+	persists := avoidedPersists
 	if a.Symptom == state.SymptomSlow {
 		persists = slowPersists + site.Ingress.SlowStart
 	}
@@ -81,7 +82,8 @@ func lacksCPU(d *draft, i state.Instance) bool {
 }
 
 func describeAvoided(d *draft, i state.Instance) string {
-	a, what := d.Avoided[i.ID], "failed"
+	a := d.Avoided[i.ID]
+	what := "failed"
 	switch a.Symptom {
 	case state.SymptomHangs:
 		what = "got no response"
@@ -171,7 +173,8 @@ func (r *round) awaitsRetest(site state.Service, i state.Instance) bool {
 // tryFlapping judges the latest requests to the new instances, however long they took to arrive. A few
 // good responses between two periods of avoidance end the doubt of releaseJudge.try, but not this one.
 func (j releaseJudge) tryFlapping(t releaseTrial) (doubt, proof string) {
-	y, fresh := errorSymptom(), from(t.fresh, j.undisturbedSince(t))
+	y := errorSymptom()
+	fresh := from(t.fresh, j.undisturbedSince(t))
 	if len(t.old) == 0 || y.sum(from(fresh, j.now.Add(-doubtFactor*errorsPersist))).bad == 0 {
 		return "", ""
 	}

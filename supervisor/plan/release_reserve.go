@@ -30,7 +30,8 @@ func (r *round) mayReserve(s state.Service, i state.Instance) bool {
 // reserveObstacle returns the reason an old instance cannot be in reserve, or "".
 func (r *round) reserveObstacle(i state.Instance) string {
 	c := r.Cluster
-	s, own := c.Spec.Services[i.Service], definitionOf(c, i)
+	s := c.Spec.Services[i.Service]
+	own := definitionOf(c, i)
 	h, _ := c.Hosts.Get(i.Host)
 	scale, _ := c.Scales.Get(i.Service)
 	_, vacated := state.Vacated(c, i.Service)
@@ -144,7 +145,8 @@ func (r *round) reserveEndReason(i state.Instance) string {
 	if why := r.reserveObstacle(i); why != "" {
 		return why
 	}
-	ro, s := r.Cluster.Rollout, r.Cluster.Spec.Services[i.Service]
+	ro := r.Cluster.Rollout
+	s := r.Cluster.Spec.Services[i.Service]
 	startedSince := func(job state.Instance) bool { return !job.PlacedAt.Before(i.PhaseAt) }
 	switch {
 	case ro.Paused:
@@ -229,7 +231,8 @@ func (r *round) drainReservesFor(s state.Service) (host string) {
 		}
 		for n := 1; n <= len(reserves) && (host == "" || n < len(fewest)); n++ {
 			if r.fitsWithout(s, name, slices.Concat(leaving, reserves[:n])) {
-				host, fewest = name, reserves[:n]
+				host = name
+				fewest = reserves[:n]
 			}
 		}
 	}

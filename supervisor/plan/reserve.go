@@ -69,7 +69,8 @@ func (r *round) missing(s state.Service) (count int, home string) {
 // roomsForMain returns copies of the rooms as they are, and as they would be without side projects and
 // without the instances that are stopping.
 func (r *round) roomsForMain() (now, alone Rooms) {
-	now, alone = Rooms{}, Rooms{}
+	now = Rooms{}
+	alone = Rooms{}
 	for name, room := range r.free {
 		now[name], alone[name] = room.clone(), room.clone()
 		alone[name].lent = 0

@@ -26,7 +26,8 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 	var missing, ids []string
 	for _, service := range target.Spec.BackedUp() {
 		if b, ok := found[service]; ok {
-			data, ids = append(data, b), append(ids, b.ID)
+			data = append(data, b)
+			ids = append(ids, b.ID)
 		} else if target.Spec.BackupOf(service).BeforeDeploy {
 			missing = append(missing, service)
 		}
@@ -67,7 +68,8 @@ func inRestoreOrder(data []state.BackupRecord) []state.BackupRecord {
 // backupsOfRevision maps each service to its backup with the data of a revision. It also returns the
 // revision that replaced that revision's code.
 func backupsOfRevision(c state.Cluster, target state.Release) (map[string]state.BackupRecord, uint64) {
-	found, last := map[string]state.BackupRecord{}, target.Revision+1
+	found := map[string]state.BackupRecord{}
+	last := target.Revision + 1
 	for ; ; last++ {
 		next, retained := c.Releases.Get(state.ReleaseKey(last))
 		for service, b := range backupsOfRelease(c, last-1, next.At) {

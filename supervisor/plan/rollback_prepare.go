@@ -51,7 +51,8 @@ func restoredStorage(spec state.Spec, service string) []state.Mount {
 
 // canLoadAhead reports whether a copy that is loaded under the active revision serves the target.
 func canLoadAhead(c state.Cluster, target state.Spec, b state.BackupRecord) bool {
-	active, earlier := c.Spec.BackupOf(b.Service), target.BackupOf(b.Service)
+	active := c.Spec.BackupOf(b.Service)
+	earlier := target.BackupOf(b.Service)
 	if active == nil || earlier == nil || active.Engine != earlier.Engine {
 		return false
 	}

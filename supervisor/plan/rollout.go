@@ -268,7 +268,8 @@ func (r *round) stopFirst(s state.Service, want int) {
 		return
 	}
 	var outdated []state.Instance
-	missing, displacing := want, map[string]bool{}
+	missing := want
+	displacing := map[string]bool{}
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Phase != state.Ready {
 			continue
@@ -285,7 +286,8 @@ func (r *round) stopFirst(s state.Service, want int) {
 			r.pend(s.Name, why)
 			continue
 		}
-		outdated, displacing[i.ID] = append(outdated, i), displaces
+		outdated = append(outdated, i)
+		displacing[i.ID] = displaces
 	}
 	n := min(len(outdated), r.parallelism(s)-max(0, missing))
 	slices.SortFunc(outdated, func(a, b state.Instance) int { return cmp.Compare(a.Slot, b.Slot) })

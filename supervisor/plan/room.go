@@ -172,7 +172,8 @@ func (r *round) fitsInTheEnd(s state.Service) bool {
 		return true
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	missing, outdated := min(scale.Wanted(), r.count(s).active), map[string][]state.Instance{}
+	missing := min(scale.Wanted(), r.count(s).active)
+	outdated := map[string][]state.Instance{}
 	for i := range r.Cluster.Replicas(s.Name) {
 		switch {
 		case i.Active() && !superseded(s, i):
@@ -240,7 +241,8 @@ func firstPlacements(c state.Cluster, next state.Spec, displace bool) (r *round,
 	r.Cluster = asReleased(r.Cluster, next)
 	r.free.markPool(r.Cluster)
 	for _, name := range sortedNames(next.Services) {
-		s, old := next.Services[name], c.Spec.Services[name]
+		s := next.Services[name]
+		old := c.Spec.Services[name]
 		scale, known := c.Scales.Get(name)
 		switch {
 		case s.Hash == old.Hash, known && scale.Wanted() == 0 && !scale.Asleep, !known && s.Replicas == 0:
@@ -269,7 +271,8 @@ func firstPlacements(c state.Cluster, next state.Spec, displace bool) (r *round,
 // The instances keep their definitions.
 func asReleased(c state.Cluster, next state.Spec) state.Cluster {
 	c.Releases = c.Releases.Put(state.ReleaseKey(c.Spec.Revision), state.Release{Spec: c.Spec})
-	c.Spec, c.Rollout = next, state.Rollout{}
+	c.Spec = next
+	c.Rollout = state.Rollout{}
 	for name, s := range next.Services {
 		if scale, known := c.Scales.Get(name); known && s.Autoscale == nil && scale.Hold == nil && !s.Global {
 			scale.Desired = s.Replicas

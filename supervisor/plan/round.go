@@ -191,12 +191,14 @@ func newRound(v View) *round {
 // cluster-wide pass before the following project does, so projects get capacity in the order of their priority.
 func Round(v View) Result {
 	r := newRound(v)
-	all, held := slices.Concat(projectNames(v.Cluster)), map[string]bool{}
+	all := slices.Concat(projectNames(v.Cluster))
+	held := map[string]bool{}
 	if v.SkipDormant {
 		all = slices.DeleteFunc(all, func(project string) bool { return isDormant(&v.Cluster, project) })
 	}
 	for passes := Passes(); len(passes) > 0; {
-		n, projects := 1, all[:1]
+		n := 1
+		projects := all[:1]
 		if !passes[0].clusterWide {
 			for projects = all; n < len(passes) && !passes[n].clusterWide; {
 				n++
@@ -219,7 +221,8 @@ func (r *round) runPasses(v View, project string, passes []Pass) (held bool) {
 	for _, p := range passes {
 		// Keep the cluster as modified by the earlier passes.
 		v.Cluster = r.Cluster
-		r.View, r.pass = v.only(p.Reads), p.Name
+		r.View = v.only(p.Reads)
+		r.pass = p.Name
 		if p.run(r); p.holds != nil && p.holds(r) {
 			return true
 		}
@@ -307,7 +310,8 @@ func (r *round) crowded(s state.Service) bool {
 	for i := range r.Cluster.InRole(s.Name, state.RoleSpare) {
 		parked[i.Host] = parked[i.Host] || (i.Phase == state.Parked && i.Revision == s.Hash)
 	}
-	home, full := r.Cluster.HostFor(s), false
+	home := r.Cluster.HostFor(s)
+	full := false
 	for name, room := range r.free {
 		if room.lacks(s, home) != "" && !parked[name] {
 			continue

@@ -223,7 +223,9 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.name, Host: host, By: "schedule"}
 	why := cmp.Or(line.Wanted, "another attempt")
 	if isDue {
-		cmd.Due, cmd.Next, why = at, then, "due"
+		cmd.Due = at
+		cmd.Next = then
+		why = "due"
 	}
 	return s.do(cmd, why)
 }
@@ -268,7 +270,9 @@ func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 	cmd := state.BeginTask{Kind: state.TaskDrill, Service: s.name, Host: host, Backup: newest.ID, By: "schedule"}
 	why := "another attempt"
 	if isDue {
-		cmd.Due, cmd.Next, why = at, then, "due"
+		cmd.Due = at
+		cmd.Next = then
+		why = "due"
 	}
 	return s.do(cmd, why)
 }
@@ -296,7 +300,8 @@ func neverRestoreTested(c state.Cluster, service string) bool {
 func newestBackup(c state.Cluster, service string) (newest state.BackupRecord, ok bool) {
 	for b := range c.BackupsOf(service) {
 		if !b.Unavailable() {
-			newest, ok = b, true
+			newest = b
+			ok = true
 		}
 	}
 	return newest, ok
@@ -363,7 +368,8 @@ func activeBounds(schedule []autoscale.Scheduled, now time.Time) (holds autoscal
 			continue
 		}
 		if at, ok := s.Last(now.AddDate(-1, 0, 0), now); ok && !at.Before(since) {
-			since, holds = at, bounds
+			since = at
+			holds = bounds
 		}
 	}
 	return holds

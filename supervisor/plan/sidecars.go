@@ -18,7 +18,8 @@ import (
 // sidecarOwners maps each service that has sidecars to those sidecars.
 func (r *round) sidecarOwners() map[string][]state.Service {
 	if generation := r.Cluster.Generation(); r.owners == nil || r.ownersGeneration != generation {
-		r.owners, r.ownersGeneration = map[string][]state.Service{}, generation
+		r.owners = map[string][]state.Service{}
+		r.ownersGeneration = generation
 		for _, s := range r.Cluster.Services() {
 			if owner := s.SidecarOf(); owner != "" {
 				r.owners[owner] = r.Cluster.For(owner).Spec.Sidecars(owner)
@@ -104,14 +105,16 @@ func (r *round) followSidecars(s state.Service) {
 	if len(sidecars) == 0 || s.HasHome() || hasAdopted(r.Cluster, s.Name) {
 		return
 	}
-	home, steady := r.sidecarHome(s), true
+	home := r.sidecarHome(s)
+	steady := true
 	var marked []string
 	for owner := range r.Cluster.Replicas(s.Name) {
 		steady = steady && owner.Phase == state.Ready
 		if home != "" && home != owner.Host && !s.Global && r.Cluster.HostFor(s) == "" {
 			r.moving[owner.ID] = "the storage of its sidecar is on " + home
 		} else if why := r.outdatedSidecar(owner, sidecars); why != "" && !s.Update.StopFirst {
-			r.moving[owner.ID], marked = why, append(marked, owner.ID)
+			r.moving[owner.ID] = why
+			marked = append(marked, owner.ID)
 		}
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)

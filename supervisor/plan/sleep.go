@@ -53,7 +53,8 @@ func (sl sleeper) run() {
 		if s.Idle == 0 && p.Idle == 0 {
 			continue
 		}
-		why, asleep := sl.needFor(s), sl.Cluster.Asleep(name)
+		why := sl.needFor(s)
+		asleep := sl.Cluster.Asleep(name)
 		needed = needed || why != ""
 		switch {
 		case asleep && why != "":

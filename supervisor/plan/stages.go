@@ -24,7 +24,8 @@ func (r *round) advanceStages() {
 		advanced = false
 		for _, s := range updating {
 			for r.stages[s.Name] != state.StageVerdict && r.stageComplete(s) {
-				r.stages[s.Name], advanced = r.stages[s.Name].Next(), true
+				r.stages[s.Name] = r.stages[s.Name].Next()
+				advanced = true
 			}
 		}
 	}
@@ -100,7 +101,8 @@ func (r *round) mayReplace(s state.Service) bool {
 // instances to remove, and new ones to get working.
 func stepsLeft(c state.Cluster, s state.Service) int {
 	scale, _ := c.Scales.Get(s.Name)
-	old, missing := 0, scale.Wanted()
+	old := 0
+	missing := scale.Wanted()
 	for i := range c.Replicas(s.Name) {
 		switch {
 		case !i.Active():
@@ -180,7 +182,8 @@ func backUpBeforeRelease(d *draft) {
 			busy = !d.do(state.PostponeRestoreTest{Service: name}, "a release is waiting")
 		}
 		scale, isService := d.Cluster.Scales.Get(name)
-		host, skip := ServingHost(d.Cluster, name), state.SkipReleaseBackup{Revision: ro.Revision, Service: name}
+		host := ServingHost(d.Cluster, name)
+		skip := state.SkipReleaseBackup{Revision: ro.Revision, Service: name}
 		switch waiting := d.backupAwaitsTurn(name, host); {
 		case busy:
 		case gainsStorage(previous.Spec, d.Cluster.Spec, name):

@@ -104,7 +104,9 @@ func SwitchCutsOff(c state.Cluster, service string, broken map[string]map[string
 func (r *round) assignStandby(s state.Service) {
 	p, _ := r.Cluster.Pairs.Get(s.Name)
 	primary, _ := r.Cluster.PrimaryOf(s.Name)
-	why, spare, size := r.standbyReplaceReason(s, p), footprint.Spare(r.SpareDisk), footprint.OfData(r.Cluster, s.Name)
+	why := r.standbyReplaceReason(s, p)
+	spare := footprint.Spare(r.SpareDisk)
+	size := footprint.OfData(r.Cluster, s.Name)
 	// A copy in progress also takes space, so the host itself must have reported a failure.
 	cramped := why == "" && p.Standby.Stage == state.StandbyOffered && spare.Lacks(p.Standby.Host, size) &&
 		strings.Contains(p.Error, " on "+p.Standby.Host+": ")
@@ -128,7 +130,8 @@ func (r *round) assignStandby(s state.Service) {
 		// The standby may be built again in the same place.
 		room.release(s.Name)
 	}
-	roomy, left := maps.Clone(rooms), spare.AfterCopies(r.Cluster)
+	roomy := maps.Clone(rooms)
+	left := spare.AfterCopies(r.Cluster)
 	maps.DeleteFunc(roomy, func(name string, _ *Room) bool { return left.Lacks(name, size) })
 	avoid := p.Standby.Host
 	if receivers := receiversOf(r.Cluster, s.Name); avoid == "" && len(receivers) > 0 {

@@ -46,7 +46,8 @@ func stakes(d *draft, s state.Service, instances []state.Instance) map[string]st
 		return [...]float64{float64(w.Sockets), w.InFlight, math.Floor(w.CPU / cpuStep), w.Metric}
 	}
 	// The lower bounds give a single connection or step of CPU less weight than a clear difference.
-	highest, anyJobs := [...]float64{4, 4, 4, math.SmallestNonzeroFloat64}, false
+	highest := [...]float64{4, 4, 4, math.SmallestNonzeroFloat64}
+	anyJobs := false
 	for _, i := range instances {
 		anyJobs = anyJobs || d.Work[i.ID].Jobs > 0
 		for n, value := range measurements(d.Work[i.ID]) {
@@ -100,7 +101,8 @@ func awaitsWork(d *draft, service string) bool {
 func zoneCrowds(c state.Cluster, s state.Service, perHost map[string]int) map[string][]int {
 	crowds := map[string][]int{}
 	for _, label := range s.Placement.Spread {
-		zones, inZone := map[string]string{}, map[string]int{}
+		zones := map[string]string{}
+		inZone := map[string]int{}
 		for name, n := range perHost {
 			h, _ := c.Hosts.Get(name)
 			zones[name] = h.Labels[label]

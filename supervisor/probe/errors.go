@@ -65,14 +65,16 @@ func classify(ctx context.Context, doing string, err, otherwise error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fmt.Errorf("%s: %w", doing, ctx.Err())
 	}
-	kind, why := otherwise, err.Error()
+	kind := otherwise
+	why := err.Error()
 	// net/http quotes what it cannot parse.
 	if before, sent, ok := strings.Cut(why, ` "`); ok && strings.Contains(before, "malformed") {
 		why = strings.TrimSuffix(before, ":") + ": " + quote.Output(strings.TrimSuffix(sent, `"`))
 	}
 	var timeout net.Error
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || (errors.As(err, &timeout) && timeout.Timeout()) {
-		kind, why = ErrTimeout, "no response in time"
+		kind = ErrTimeout
+		why = "no response in time"
 	}
 	return &failure{kind: kind, text: doing + ": " + why, cause: err}
 }

@@ -61,7 +61,8 @@ func (p *Prober) askGRPC(ctx context.Context, c Check) error {
 		return classify(ctx, doing, err, ErrBadAnswer)
 	}
 	// A response without a message has its status in the headers.
-	status, text := res.Trailer.Get("Grpc-Status"), res.Trailer.Get("Grpc-Message")
+	status := res.Trailer.Get("Grpc-Status")
+	text := res.Trailer.Get("Grpc-Message")
 	if status == "" {
 		status, text = res.Header.Get("Grpc-Status"), res.Header.Get("Grpc-Message")
 	}

@@ -93,7 +93,8 @@ func judgeMySQL(at string, p []byte) error {
 	if len(p) < 3 {
 		return badAnswer("%s: truncated error packet", at)
 	}
-	code, text := binary.LittleEndian.Uint16(p[1:]), p[3:]
+	code := binary.LittleEndian.Uint16(p[1:])
+	text := p[3:]
 	if len(text) >= 6 && text[0] == '#' {
 		text = text[6:]
 	}

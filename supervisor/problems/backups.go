@@ -78,7 +78,8 @@ func (v View) prunePending(name string) (Problem, bool) {
 	if len(waiting) == 0 {
 		return Problem{}, false
 	}
-	first, count := waiting[0], fmt.Sprintf("%d backups", len(waiting))
+	first := waiting[0]
+	count := fmt.Sprintf("%d backups", len(waiting))
 	if len(waiting) == 1 {
 		count = "1 backup"
 	}
@@ -175,30 +176,49 @@ func (v View) backupFailure(name string) (Problem, bool) {
 	_, external := v.Cluster.For(name).Spec.ExternalDatabase(name)
 	switch {
 	case line.Backup.Count > 0:
-		p.Key, p.Since, p.Summary = BackupFailed, line.Backup.Last, fmt.Sprintf("the last backup of %s failed: %s", name, line.Backup.Reason)
+		p.Key = BackupFailed
+		p.Since = line.Backup.Last
+		p.Summary = fmt.Sprintf("the last backup of %s failed: %s", name, line.Backup.Reason)
 	case last.Damaged != "":
-		p.Key, p.Since, p.Summary = BackupDamaged, last.Ended, fmt.Sprintf("%s cannot be restored: %s", last.ID, last.Damaged)
+		p.Key = BackupDamaged
+		p.Since = last.Ended
+		p.Summary = fmt.Sprintf("%s cannot be restored: %s", last.ID, last.Damaged)
 	case last.Unrestorable != "" && !external:
-		p.Key, p.Since, p.Summary = BackupUnrestorable, last.Ended, fmt.Sprintf("backup %s: %s", last.ID, last.Unrestorable)
+		p.Key = BackupUnrestorable
+		p.Since = last.Ended
+		p.Summary = fmt.Sprintf("backup %s: %s", last.ID, last.Unrestorable)
 	case line.Drill.Count > 0:
-		p.Key, p.Since, p.Summary = DrillFailed, line.Drill.Last, fmt.Sprintf("the last restore test of %s failed: %s", name, line.Drill.Reason)
+		p.Key = DrillFailed
+		p.Since = line.Drill.Last
+		p.Summary = fmt.Sprintf("the last restore test of %s failed: %s", name, line.Drill.Reason)
 	case len(last.Missing) > 0:
 		target := slices.Min(slices.Collect(maps.Keys(last.Missing)))
-		p.Key, p.Since, p.Summary = BackupPartial, last.Ended, fmt.Sprintf("%s is missing in %s: %s", last.ID, target, last.Missing[target])
+		p.Key = BackupPartial
+		p.Since = last.Ended
+		p.Summary = fmt.Sprintf("%s is missing in %s: %s", last.ID, target, last.Missing[target])
 	case line.Prune.Count > 0:
-		p.Key, p.Since, p.Summary = PruneFailed, line.Prune.Last, fmt.Sprintf("old backups of %s cannot be removed: %s", name, line.Prune.Reason)
+		p.Key = PruneFailed
+		p.Since = line.Prune.Last
+		p.Summary = fmt.Sprintf("old backups of %s cannot be removed: %s", name, line.Prune.Reason)
 	case b.Schedule != "" && !busy && !scale.Stopped() && !line.Next.IsZero() && v.Now.Sub(line.Next) > backupLateness:
 		p.Key, p.Since, p.Summary = BackupOverdue, line.Next, fmt.Sprintf("a backup of %s has been overdue since %s", name, line.Next.UTC().Format(time.RFC3339))
 	case last.Unrestorable != "" && restorable:
 		// External databases are often backed up with a read-only account on purpose.
-		p.Key, p.Severity, p.Since, p.Summary = BackupUnrestorable, state.SeverityInfo, last.Ended, fmt.Sprintf("backup %s: %s", last.ID, last.Unrestorable)
+		p.Key = BackupUnrestorable
+		p.Severity = state.SeverityInfo
+		p.Since = last.Ended
+		p.Summary = fmt.Sprintf("backup %s: %s", last.ID, last.Unrestorable)
 	case restorable:
 		return Problem{}, false
 	case len(b.EncryptTo) > 0 && v.Cluster.BackupSettingsOf(name).Identity == "":
-		p.Key, p.Severity, p.Summary = BackupUntested, state.SeverityInfo, fmt.Sprintf("no backup of %s has been verified: the backups are encrypted, and no private key is set for restore tests", name)
+		p.Key = BackupUntested
+		p.Severity = state.SeverityInfo
+		p.Summary = fmt.Sprintf("no backup of %s has been verified: the backups are encrypted, and no private key is set for restore tests", name)
 		p.Hint = "set x-supervisor.backup.age_identity_file"
 	case last.ID != "" && b.Verify == "":
-		p.Key, p.Severity, p.Summary = BackupUntested, state.SeverityInfo, fmt.Sprintf("no backup of %s has been verified: no restore test is scheduled", name)
+		p.Key = BackupUntested
+		p.Severity = state.SeverityInfo
+		p.Summary = fmt.Sprintf("no backup of %s has been verified: no restore test is scheduled", name)
 		p.Hint = "set verify in x-backup to schedule one"
 	default:
 		return Problem{}, false

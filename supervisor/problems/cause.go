@@ -15,7 +15,8 @@ func (v View) attribute(all []Problem) {
 	index := map[string]int{}
 	for n := range all {
 		p := &all[n]
-		p.Ref, p.Cause = p.ID(), ""
+		p.Ref = p.ID()
+		p.Cause = ""
 		if p.Service == "" {
 			p.Service = v.serviceOf(p.Subject)
 		}

@@ -43,9 +43,11 @@ func (v View) certificates() (all []Problem) {
 		p.Project = v.Cluster.ProjectOf(h.Service)
 		switch {
 		case expired:
-			p.Since, p.Summary = c.NotAfter, fmt.Sprintf("the certificate for %s has expired", h.Name)
+			p.Since = c.NotAfter
+			p.Summary = fmt.Sprintf("the certificate for %s has expired", h.Name)
 		case has:
-			p.Key, p.Severity = CertificateExpiring, state.SeverityWarning
+			p.Key = CertificateExpiring
+			p.Severity = state.SeverityWarning
 			p.Summary = fmt.Sprintf("the certificate for %s expires on %s", h.Name, c.NotAfter.UTC().Format(time.DateOnly))
 		case h.Ordered() && o.Failures == 0:
 			// An order is in progress.
@@ -70,7 +72,8 @@ func (v View) certificates() (all []Problem) {
 // certifiedNames returns the hostnames with TLS, except those that are reported under the name of
 // a wildcard. A wildcard that no compose file lists belongs to the cluster if a side project uses it.
 func (v View) certifiedNames() (all []state.SecureHost) {
-	listed, hosts := map[string]bool{}, slices.Collect(v.Cluster.SecureHosts())
+	listed := map[string]bool{}
+	hosts := slices.Collect(v.Cluster.SecureHosts())
 	for _, h := range hosts {
 		// The main project must not rely on the problems of a side project.
 		listed[h.Name] = v.Cluster.Owns(h.Service)
@@ -81,7 +84,8 @@ func (v View) certifiedNames() (all []state.SecureHost) {
 		case !has || c.Name == h.Name || (v.Cluster.Owns(h.Service) && !inMain):
 			all = append(all, h)
 		case !inAny:
-			all, listed[c.Name] = append(all, state.SecureHost{Name: c.Name}), true
+			all = append(all, state.SecureHost{Name: c.Name})
+			listed[c.Name] = true
 		}
 	}
 	return all

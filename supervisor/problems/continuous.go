@@ -39,7 +39,8 @@ func (v View) ContinuousBackup(name string) (Problem, bool) {
 	a, _ := v.Cluster.Archives.Get(name)
 	p := Problem{Severity: state.SeverityWarning, Subject: "continuous backup of " + name, Service: name}
 	ready, running := v.readySince(name)
-	why, since := "", time.Time{}
+	why := ""
+	since := time.Time{}
 	if running {
 		why, since = v.archiveFailure(a, ready)
 	}
@@ -47,18 +48,29 @@ func (v View) ContinuousBackup(name string) (Problem, bool) {
 	windows := a.Windows()
 	switch {
 	case why != "":
-		p.Key, p.Since, p.Summary = ArchiveFailing, since, fmt.Sprintf("the WAL of %s is not being archived: %s", name, why)
+		p.Key = ArchiveFailing
+		p.Since = since
+		p.Summary = fmt.Sprintf("the WAL of %s is not being archived: %s", name, why)
 	case a.Base.Count > 0:
-		p.Key, p.Since, p.Summary = BackupFailed, a.Base.Last, fmt.Sprintf("the last base backup of %s failed: %s", name, a.Base.Reason)
+		p.Key = BackupFailed
+		p.Since = a.Base.Last
+		p.Summary = fmt.Sprintf("the last base backup of %s failed: %s", name, a.Base.Reason)
 	case a.Test.Count > 0:
-		p.Key, p.Since, p.Summary = DrillFailed, a.Test.Last, fmt.Sprintf("the last restore test of the continuous backup of %s failed: %s", name, a.Test.Reason)
+		p.Key = DrillFailed
+		p.Since = a.Test.Last
+		p.Summary = fmt.Sprintf("the last restore test of the continuous backup of %s failed: %s", name, a.Test.Reason)
 	case running && !current && len(windows) > 0:
-		p.Key, p.Since = ArchiveGap, windows[len(windows)-1].To
+		p.Key = ArchiveGap
+		p.Since = windows[len(windows)-1].To
 		p.Summary = fmt.Sprintf("writes to %s after %s cannot be restored until the next base backup completes", name, p.Since.UTC().Format(time.RFC3339))
 	case running && !current:
-		p.Key, p.Severity, p.Summary = ArchiveGap, state.SeverityInfo, fmt.Sprintf("%s cannot be restored to a point in time until its first base backup completes", name)
+		p.Key = ArchiveGap
+		p.Severity = state.SeverityInfo
+		p.Summary = fmt.Sprintf("%s cannot be restored to a point in time until its first base backup completes", name)
 	case a.Prune.Count > 0:
-		p.Key, p.Since, p.Summary = PruneFailed, a.Prune.Last, fmt.Sprintf("old WAL of %s cannot be removed: %s", name, a.Prune.Reason)
+		p.Key = PruneFailed
+		p.Since = a.Prune.Last
+		p.Summary = fmt.Sprintf("old WAL of %s cannot be removed: %s", name, a.Prune.Reason)
 	default:
 		return Problem{}, false
 	}

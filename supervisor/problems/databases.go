@@ -123,7 +123,8 @@ func (d Database) high() (Problem, bool) {
 // limit. A service scales out under load, which is when its connections must
 // not be refused.
 func (v View) pool(d Database, service string) (Problem, bool) {
-	s, pool := v.definition(service), d.Pools[service]
+	s := v.definition(service)
+	pool := d.Pools[service]
 	if s.Autoscale == nil || pool.Instances == 0 {
 		return Problem{}, false
 	}

@@ -117,13 +117,15 @@ func (v View) cleanupHint(host, project string) string {
 func (v View) secondCopy(name string, spare footprint.Spare) (Problem, bool) {
 	c := v.Cluster.For(name)
 	p := Problem{Key: DiskFilling, Severity: state.SeverityWarning, Subject: "backups of " + name}
-	size, host := footprint.OfData(c, name), c.HomeOf(c.Spec.Services[name])
+	size := footprint.OfData(c, name)
+	host := c.HomeOf(c.Spec.Services[name])
 	if h, _ := c.Hosts.Get(host); h.IsLost() {
 		return p, false
 	}
 	if a, raised := c.Alerts.Get(p.ID()); isCopying(c) {
 		// The space that a task takes is about to be free again.
-		p.Summary, p.Hint = a.Summary, a.Hint
+		p.Summary = a.Summary
+		p.Hint = a.Hint
 		return p, raised
 	}
 	var faults []string

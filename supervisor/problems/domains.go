@@ -43,7 +43,8 @@ func customerDomains(v View) (all []Problem) {
 		add(DomainsShrank, fmt.Sprintf("%d domains have left the list of %s together, and are still served", l.Held, site.Name),
 			"fix the list, or remove them with supervisord certs acknowledge")
 	}
-	failing, limits := 0, domains.LimitsOf(v.Cluster, v.Now)
+	failing := 0
+	limits := domains.LimitsOf(v.Cluster, v.Now)
 	for d := range v.Cluster.Domains.Values() {
 		if !domains.NeedsOperator(d, !site.Ingress.Domains.SkipCheck) {
 			continue

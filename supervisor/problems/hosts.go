@@ -135,7 +135,8 @@ func hostUsageProblems(v View) (all []Problem) {
 		})
 	}
 	for _, host := range v.reporting() {
-		f, disk := v.Facts[host], "disk"
+		f := v.Facts[host]
+		disk := "disk"
 		if f.Disk.Inodes {
 			disk = "disk's inodes"
 		}
@@ -312,17 +313,23 @@ func failed(host string, c Check) Problem {
 	kind, name, _ := strings.Cut(c.Name, ":")
 	switch {
 	case kind == "database":
-		p.Key, p.Subject, p.Summary = DatabaseDown, "database "+name, fmt.Sprintf("database %s is not responding: %s", name, c.Detail)
+		p.Key = DatabaseDown
+		p.Subject = "database " + name
+		p.Summary = fmt.Sprintf("database %s is not responding: %s", name, c.Detail)
 	case kind == "recovery":
-		p.Key, p.Subject = RecoveryNotReady, fmt.Sprintf("recovery of %s on %s", name, host)
+		p.Key = RecoveryNotReady
+		p.Subject = fmt.Sprintf("recovery of %s on %s", name, host)
 		p.Summary = fmt.Sprintf("%s could not be recovered on %s: %s", name, host, c.Detail)
 		p.Hint = "give " + host + " the files named in x-supervisor.backup and access to the image; the check repeats automatically"
 	case kind == "image":
-		p.Key, p.Subject = ImageMissing, "image "+name
+		p.Key = ImageMissing
+		p.Subject = "image " + name
 		p.Summary = fmt.Sprintf("image %s is missing on %s: %s", name, host, c.Detail)
 		p.Hint = restoreImageHint
 	case kind == "nginx" && c.Severity == state.SeverityError:
-		p.Key, p.Summary, p.Hint = NginxDown, fmt.Sprintf("nginx on %s is not responding: %s", host, c.Detail), "on "+host+", run: systemctl status nginx"
+		p.Key = NginxDown
+		p.Summary = fmt.Sprintf("nginx on %s is not responding: %s", host, c.Detail)
+		p.Hint = "on " + host + ", run: systemctl status nginx"
 	case p.Key == NginxFull:
 		p.Summary = fmt.Sprintf("nginx on %s is refusing requests: %s", host, c.Detail)
 		p.Hint = "look for a service with a request backlog, or raise worker_connections and worker_rlimit_nofile in nginx.conf"
@@ -334,7 +341,8 @@ func failed(host string, c Check) Problem {
 		p.Severity = state.SeverityError
 		p.Summary = fmt.Sprintf("the customers' domains are offline on %s: %s", host, c.Detail)
 	case Key(kind) == EarlyHints:
-		p.Key, p.Service = EarlyHints, name
+		p.Key = EarlyHints
+		p.Service = name
 		p.Subject = fmt.Sprintf("pages of %s on %s", name, host)
 		p.Summary = fmt.Sprintf("pages of %s do not load over HTTP/2 on %s: %s", name, host, c.Detail)
 		p.Hint = "turn off Early Hints in the application, or install nginx 1.29 or later"
@@ -345,7 +353,9 @@ func failed(host string, c Check) Problem {
 		p.Summary = fmt.Sprintf("the network of %s drops large packets: %s", host, c.Detail)
 		p.Hint = "large requests and responses between these hosts hang; lower the MTU of their interfaces to match the network"
 	case kind == "engine":
-		p.Key, p.Summary, p.Hint = EngineDown, fmt.Sprintf("the container engine on %s is not responding: %s", host, c.Detail), "on "+host+", run: systemctl status docker"
+		p.Key = EngineDown
+		p.Summary = fmt.Sprintf("the container engine on %s is not responding: %s", host, c.Detail)
+		p.Hint = "on " + host + ", run: systemctl status docker"
 	}
 	return p
 }

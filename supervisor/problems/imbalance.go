@@ -27,7 +27,8 @@ const (
 // memory returns the problems of a service whose memory usage does not depend
 // on the instance count.
 func memory(v View, name string) (all []Problem) {
-	found, subject := v.Memory[name], "service "+name
+	found := v.Memory[name]
+	subject := "service " + name
 	policy := v.definition(name).Autoscale
 	if policy != nil && found.NotShared && policy.Bands[autoscale.Memory] != (autoscale.Band{}) && found.Use >= policy.Bands[autoscale.Memory].Above {
 		all = append(all, Problem{

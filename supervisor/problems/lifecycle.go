@@ -19,7 +19,8 @@ func (v View) job(name string) (all []Problem) {
 		return nil
 	}
 	run, _ := v.Cluster.Jobs.Get(name)
-	running, silent := false, false
+	running := false
+	silent := false
 	for i := range v.Cluster.InRole(name, state.RoleJob) {
 		running, silent = running || i.Active(), silent || (i.Active() && v.Cluster.OnLostHost(i))
 	}

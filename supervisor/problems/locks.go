@@ -45,7 +45,8 @@ func (d Database) locked() Problem {
 	}
 	if w.Waiting == 0 {
 		// Only the job is delayed, which is normal for a concurrent index build.
-		p.Severity, p.minDuration = state.SeverityWarning, 5*time.Minute
+		p.Severity = state.SeverityWarning
+		p.minDuration = 5 * time.Minute
 	}
 	return p
 }

@@ -59,12 +59,14 @@ func (v View) lostWith(h state.Host, stranded []string) Problem {
 		p.Severity = state.SeverityError
 	}
 	var outcomes, standbys []string
-	waiting, empty := false, false
+	waiting := false
+	empty := false
 	for _, name := range stranded {
 		t, _ := c.Tasks.Get(name)
 		switch hint, command := v.standbyAdvice(name); {
 		case hint != "":
-			standbys, p.Command = append(standbys, hint), cmp.Or(p.Command, command)
+			standbys = append(standbys, hint)
+			p.Command = cmp.Or(p.Command, command)
 			continue
 		case t.Kind == state.TaskRecover:
 			outcomes = append(outcomes, fmt.Sprintf("%s is being recovered on %s", name, t.Host))
@@ -113,7 +115,9 @@ func (v View) strandedDown(all []Problem) []Problem {
 			if v.definition(name).Database != nil {
 				primary, _ := v.Cluster.PrimaryOf(name)
 				instance := cmp.Or(primary.Name, state.InstanceName(name, 1))
-				down.Key, down.Subject, down.Service = DatabaseDown, "database "+instance, name
+				down.Key = DatabaseDown
+				down.Subject = "database " + instance
+				down.Service = name
 				down.Summary = fmt.Sprintf("database %s is unreachable: its host %s is lost", instance, h.Name)
 				all = append(all, down)
 			}

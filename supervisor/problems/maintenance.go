@@ -77,7 +77,8 @@ func excusePlannedReboots(v View, all []Problem) {
 			all[n].minDuration = max(all[n].minDuration, absence.RebootLimit)
 			if (h.IsLost() || p.Key == NoLeader) && slices.Contains([]Key{HostLost, NoLeader, ServiceDown, DatabaseDown, LinkDown}, p.Key) {
 				// Recovering or removing the host would give up data that is about to return.
-				all[n].Hint, all[n].Command = "wait for the planned reboot of "+h.Name, ""
+				all[n].Hint = "wait for the planned reboot of " + h.Name
+				all[n].Command = ""
 			}
 		}
 	}

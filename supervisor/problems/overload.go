@@ -53,7 +53,8 @@ func overloaded(v View, name string) []Problem {
 
 // overloadLimit returns what keeps an overloaded service from getting more instances, and the remedy.
 func overloadLimit(v View, name string) (limit, hint string) {
-	s, d := v.definition(name), v.Decisions[name]
+	s := v.definition(name)
+	d := v.Decisions[name]
 	scale, _ := v.Cluster.Scales.Get(name)
 	switch working := v.Cluster.Working(name); {
 	case working < scale.Desired && v.Pending[name] != "":

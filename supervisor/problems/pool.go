@@ -24,7 +24,8 @@ const (
 )
 
 func (v View) hostPool() []Problem {
-	c, status := v.Cluster, v.Cluster.Pool
+	c := v.Cluster
+	status := v.Cluster.Pool
 	p := Problem{Key: PoolFailing, Severity: state.SeverityWarning, Subject: "pool"}
 	var budgetAt time.Time
 	if poolBelowMax(c) {
@@ -36,29 +37,34 @@ func (v View) hostPool() []Problem {
 		p.Summary = "the host pool creates and deletes no machines, because host " + status.Copied + " was restored or cloned"
 		p.Hint = "once no other copy of this cluster is running, run supervisord backup reconcile"
 	case status.ProviderError != "":
-		p.Summary, p.Since = "the host pool cannot manage its machines: "+status.ProviderError, status.ProviderErrorSince
+		p.Summary = "the host pool cannot manage its machines: " + status.ProviderError
+		p.Since = status.ProviderErrorSince
 		p.Hint = "check x-supervisor.host_pool and the leader's log; machines are billed until they are deleted"
 	case stuck.Name != "":
-		p.Summary, p.Since = "machine "+stuck.Name+" has not finished draining, and is still billed", stuck.PhaseAt
+		p.Summary = "machine " + stuck.Name + " has not finished draining, and is still billed"
+		p.Since = stuck.PhaseAt
 		p.Hint = "supervisord ps shows its instances; make room for them on other hosts, " +
 			"or stop them with supervisord hosts remove --force " + stuck.Name
 	case overBudget && budgetAt.After(status.Retry):
 		p.Summary = "the host pool cannot add a machine: its machines were deleted early, but are still paid for"
 		if status.Error != "" {
-			p.Summary, p.Since = p.Summary+": "+status.Error, status.ErrorSince
+			p.Summary = p.Summary + ": " + status.Error
+			p.Since = status.ErrorSince
 		}
 		p.Hint = "supervisord events shows why they were deleted; fix the cause, and then run supervisord hosts rehearse, or wait " +
 			state.Brief(budgetAt.Sub(v.Now).Round(time.Second))
 		// A surplus machine is deleted shortly before its paid period ends.
 		p.minDuration = budgetGrace
 	case status.Error != "":
-		p.Summary, p.Since = "the host pool cannot add a machine: "+status.Error, status.ErrorSince
+		p.Summary = "the host pool cannot add a machine: " + status.Error
+		p.Since = status.ErrorSince
 		p.Hint = "fix the cause, and then run supervisord hosts rehearse"
 		if wait := status.Retry.Sub(v.Now); wait > 0 {
 			p.Hint += ", or wait " + state.Brief(wait.Round(time.Second)) + " for the next attempt"
 		} else if -wait > stalePoolFailure && !booting(c) {
 			// Only a machine that joins clears the error, and the load has not needed one.
-			p.Severity, p.Summary = state.SeverityInfo, "the host pool's last machine failed: "+status.Error
+			p.Severity = state.SeverityInfo
+			p.Summary = "the host pool's last machine failed: " + status.Error
 		}
 	default:
 		return nil

@@ -145,7 +145,8 @@ func conditions(v View) []Problem {
 	v.delayPoolAlerts(all)
 	excusePlannedReboots(v, all)
 	for k, p := range all {
-		all[k].Summary, all[k].Hint = shortenIDs(p.Summary), shortenIDs(p.Hint)
+		all[k].Summary = shortenIDs(p.Summary)
+		all[k].Hint = shortenIDs(p.Hint)
 	}
 	sortProblems(all)
 	return all

@@ -170,7 +170,8 @@ func (v View) down(name, why, hint string) Problem {
 	f, _ := state.Failing(v.Cluster, name, v.Now)
 	first := f.Count < crashes && served.FirstStart(v.Cluster, name)
 	if first && f.Count == 0 {
-		p.Since, p.firstStart = time.Time{}, true
+		p.Since = time.Time{}
+		p.firstStart = true
 	}
 	// The first instances may pull their images, wait for their dependencies, and fail
 	// once or twice until those are up.
@@ -397,7 +398,8 @@ func (v View) site(name string) []Problem {
 	reason := ""
 	for h := range v.Cluster.Hosts.Values() {
 		if why, rejected := h.RejectedSites[name]; rejected {
-			hosts, reason = append(hosts, h.Name), why
+			hosts = append(hosts, h.Name)
+			reason = why
 		}
 	}
 	if len(hosts) == 0 {

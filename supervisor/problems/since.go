@@ -38,7 +38,8 @@ func (v View) downSince(name string) (at time.Time) {
 		}
 		switch e.Kind {
 		case state.EventInstanceReady:
-			ready[e.Instance], at = true, time.Time{}
+			ready[e.Instance] = true
+			at = time.Time{}
 		case state.EventServiceStarted:
 			at = time.Time{}
 		case state.EventInstanceFailed, state.EventInstanceDraining, state.EventInstanceExited:

@@ -30,10 +30,12 @@ func (v View) standbys() (all []Problem) {
 		}
 		problem := Problem{Severity: state.SeverityWarning, Subject: "standby of " + name, Service: name}
 		if why := v.standbyUnready(p); why != "" {
-			problem.Key, problem.Summary = StandbyNotReady, fmt.Sprintf("%s has no standby that can take over: %s", name, why)
+			problem.Key = StandbyNotReady
+			problem.Summary = fmt.Sprintf("%s has no standby that can take over: %s", name, why)
 			problem.Hint = "run supervisord databases to follow its progress"
 			if cause := cmp.Or(p.Standby.Unfit, p.Error); p.PromotionFailed(c) {
-				problem.Severity, problem.Hint = state.SeverityError, cause+"; "+cancelHint(c, p)
+				problem.Severity = state.SeverityError
+				problem.Hint = cause + "; " + cancelHint(c, p)
 			} else if cause != "" {
 				// Lists of problems show only the summary, which would otherwise suggest progress.
 				problem.Summary += "; last error: " + cause
@@ -41,7 +43,8 @@ func (v View) standbys() (all []Problem) {
 			all = append(all, problem)
 		}
 		if p.Standby.Lag.Seconds() > RuleOf(c.Spec, StandbyLag).Above {
-			problem.Key, problem.Summary = StandbyLag, fmt.Sprintf("the standby of %s on %s is %s behind", name, p.Standby.Host, state.Brief(p.Standby.Lag))
+			problem.Key = StandbyLag
+			problem.Summary = fmt.Sprintf("the standby of %s on %s is %s behind", name, p.Standby.Host, state.Brief(p.Standby.Lag))
 			problem.Hint = fmt.Sprintf("look for long queries on %s, and check the disk and the CPU of %s", state.ReadOnlyName(s.LocalName()), p.Standby.Host)
 			all = append(all, problem)
 		}

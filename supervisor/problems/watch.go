@@ -61,7 +61,9 @@ func (c Changes) Commands() []state.Command { return c.commands }
 func (w *Watch) Look(v View) Changes {
 	v.Cluster = v.Cluster.Main()
 	if w.seen == nil || w.corrections != v.Cluster.Corrections {
-		w.seen, w.updated, w.corrections = map[string]sighting{}, map[string]time.Time{}, v.Cluster.Corrections
+		w.seen = map[string]sighting{}
+		w.updated = map[string]time.Time{}
+		w.corrections = v.Cluster.Corrections
 	}
 	var c Changes
 	for _, p := range conditions(v) {
@@ -98,10 +100,12 @@ func start(v View, p Problem, rule Rule) time.Time {
 
 // track raises a current problem if it has lasted for hold, or updates its record.
 func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
-	id, current := p.ID(), v.Cluster.Supports(stateformat.Sealed)
+	id := p.ID()
+	current := v.Cluster.Supports(stateformat.Sealed)
 	a := state.Alert{Key: string(p.Key), Subject: p.Subject, Severity: p.Severity, Summary: p.Summary, Hint: p.Hint, Since: w.seen[id].from}
 	if current {
-		a.Cause, a.FirstStart = p.Cause, p.firstStart
+		a.Cause = p.Cause
+		a.FirstStart = p.firstStart
 	}
 	a.Project, a.Muted = p.Project, v.isPreview(p.Project)
 	old, raised := v.Cluster.Alerts.Get(id)
@@ -197,7 +201,9 @@ func (v View) flapped(a state.Alert) bool {
 func Renewed(a state.Alert, now []Problem) state.Alert {
 	for _, p := range now {
 		if string(p.Key) == a.Key && p.Subject == a.Subject {
-			a.Summary, a.Hint, a.Cause = p.Summary, p.Hint, p.Cause
+			a.Summary = p.Summary
+			a.Hint = p.Hint
+			a.Cause = p.Cause
 			break // the first is the most severe
 		}
 	}

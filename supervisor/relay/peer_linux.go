@@ -85,7 +85,8 @@ type peerWatch struct {
 // responds to the probes of its closed window, which become rare. One of them may be in flight.
 func (p *peerWatch) dead(info *unix.TCPInfo) bool {
 	if p.silent++; info.Segs_in != p.segments {
-		p.segments, p.silent = info.Segs_in, 0
+		p.segments = info.Segs_in
+		p.silent = 0
 	}
 	return p.silent >= silentChecks && (info.Retransmits > 0 || info.Probes > 1)
 }

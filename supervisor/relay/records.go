@@ -74,7 +74,8 @@ func (r *records) Read(p []byte) (int, error) {
 	}
 	if r.in = r.in[n:]; len(r.in) == 0 {
 		pieces.Put(r.got)
-		r.in, r.got = nil, nil
+		r.in = nil
+		r.got = nil
 	}
 	return n, nil
 }
@@ -119,13 +120,15 @@ func (r *records) together(write func() error) error {
 	got := pieces.Get().(*piece)
 	defer pieces.Put(got)
 	r.writing.Lock()
-	r.holding, r.out = true, got[:0]
+	r.holding = true
+	r.out = got[:0]
 	r.writing.Unlock()
 	err := write()
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	out := r.out
-	r.holding, r.out = false, nil
+	r.holding = false
+	r.out = nil
 	if err != nil {
 		return err
 	}

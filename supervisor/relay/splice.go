@@ -65,7 +65,8 @@ func (p *private) take() (*piece, int, error) {
 	if err := p.below.wait(); err != nil {
 		return nil, 0, err
 	}
-	got, n := pieces.Get().(*piece), 0
+	got := pieces.Get().(*piece)
+	n := 0
 	for p.ended == nil && n <= maxBatch-maxPlain && (n == 0 || p.below.whole()) {
 		var more int
 		more, p.ended = p.Read(got[n:])

@@ -101,7 +101,9 @@ func (s *standIn) apply(ctx context.Context, c Config) {
 func (s *standIn) learn(ctx context.Context, c Config) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hold, s.remoteFirst, s.fallback = c.Hold, c.RemoteFirst, c.Fallback
+	s.hold = c.Hold
+	s.remoteFirst = c.RemoteFirst
+	s.fallback = c.Fallback
 	wanted := map[string]Endpoint{}
 	for _, e := range c.Endpoints {
 		wanted[e.Instance] = e
@@ -134,7 +136,10 @@ func (s *standIn) learn(ctx context.Context, c Config) {
 	}
 	for _, i := range c.Instances {
 		e := s.endpoints[i.ID]
-		e.ip, e.ports, e.up, e.why = i.IP, i.Ports, true, ""
+		e.ip = i.IP
+		e.ports = i.Ports
+		e.up = true
+		e.why = ""
 	}
 }
 
@@ -187,7 +192,9 @@ func (s *standIn) ask(ctx context.Context, e *endpoint) error {
 		if !e.up {
 			s.log.InfoContext(ctx, "an instance can be reached", "instance", e.Instance, "gateway", e.Gateway, "ports", a.Ports)
 		}
-		e.up, e.ports, e.why = true, a.Ports, ""
+		e.up = true
+		e.ports = a.Ports
+		e.why = ""
 		s.mu.Unlock()
 		s.listen(ctx)
 	}
@@ -339,7 +346,8 @@ func (s *standIn) patience() time.Duration {
 func (s *standIn) connect(ctx context.Context, client *net.TCPConn, port int) (side, *endpoint, error) {
 	tried := map[string]bool{}
 	err := errors.New("no instance can be reached")
-	begin, limit := time.Now(), s.patience()
+	begin := time.Now()
+	limit := s.patience()
 	// A waiting client's limit never shrinks. Lifting the hold affects only new
 	// clients.
 	for round := 1; time.Since(begin) < limit; limit = max(limit, s.patience()) {

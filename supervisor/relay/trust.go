@@ -54,7 +54,8 @@ func (t *trust) load() error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pair, t.roots = pair, roots
+	t.pair = pair
+	t.roots = roots
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
 	// Keep the previous key, so that a session survives one rotation.

@@ -51,7 +51,8 @@ func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec stat
 			alternative = "; to replace the hosts' copies with yours, add --overwrite " + name
 		}
 		for _, host := range slices.Sorted(maps.Keys(found)) {
-			there, users := found[host][surveyed[n]], usersOf(c, spec, host, path)
+			there := found[host][surveyed[n]]
+			users := usersOf(c, spec, host, path)
 			switch {
 			case len(users) == 0, there == state.FingerprintUnknown:
 			case !there.HasContent():

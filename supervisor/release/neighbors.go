@@ -56,9 +56,12 @@ func otherServices(c state.Cluster) (all []state.Service) {
 
 // checkServiceCount limits only side projects that add services, so previews never block production.
 func (r *Releases) checkServiceCount(c state.Cluster, spec state.Spec) error {
-	kind, limit, total := "permanent projects", maxServices, len(spec.Services)
+	kind := "permanent projects"
+	limit := maxServices
+	total := len(spec.Services)
 	if r.project.IsPreview() {
-		kind, limit = "previews", maxPreviewServices
+		kind = "previews"
+		limit = maxPreviewServices
 	}
 	for _, other := range otherServices(c) {
 		if c.InPreview(other.Name) == r.project.IsPreview() {
@@ -135,7 +138,8 @@ func checkHostnames(s, other state.Service) error {
 
 // checkImage rejects an image that was uploaded for another project, whose code may be private.
 func checkImage(s, other state.Service) error {
-	image, theirs := imageOf(s), imageOf(other)
+	image := imageOf(s)
+	theirs := imageOf(other)
 	uploaded := builtFrom(theirs) != "" && !strings.Contains(theirs, "/")
 	if uploaded && tags.Plain(image) == tags.Plain(theirs) && !isSideBuild(s.Project, image) {
 		return fmt.Errorf("the tag of the image of %s belongs to another project; "+

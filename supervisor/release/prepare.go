@@ -56,7 +56,8 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 		warnings = nil
 	} else if kept, more := builds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(stateformat.Checkouts) {
 		maps.Copy(kept, d.Images)
-		d.Images, notes = kept, append(notes, more...)
+		d.Images = kept
+		notes = append(notes, more...)
 		if spec, warnings, err = r.specWithBuilds(ctx, c, d, spec); err != nil {
 			return spec, nil, withNotes(err, notes)
 		}
@@ -139,7 +140,8 @@ func lastBuilds(active, spec state.Spec, given map[string]string) (images map[st
 	// builds maps each image name with a build key to its last build, or to "".
 	builds := map[string]string{}
 	for _, name := range names {
-		s, last := spec.Services[name], imageOf(active.Services[name])
+		s := spec.Services[name]
+		last := imageOf(active.Services[name])
 		image := withTag(imageOf(s))
 		if builtFrom(imageOf(s)) != "" {
 			// With --build --only, the services that share the image stay at their build.
@@ -154,7 +156,8 @@ func lastBuilds(active, spec state.Spec, given map[string]string) (images map[st
 		}
 	}
 	for _, name := range names {
-		s, last := spec.Services[name], imageOf(active.Services[name])
+		s := spec.Services[name]
+		last := imageOf(active.Services[name])
 		image := withTag(imageOf(s))
 		shared, built := builds[image]
 		switch {

@@ -22,7 +22,8 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 		return state.Spec{}, nil, err
 	}
 	p, err := dry.prepare(ctx, c, d)
-	spec, warnings := p.spec, p.warnings
+	spec := p.spec
+	warnings := p.warnings
 	if err != nil {
 		return spec, nil, err
 	}

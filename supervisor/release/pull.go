@@ -22,7 +22,8 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 	again := func(service string) bool {
 		return d.Text != "" || d.Images[service] != "" || (d.Pull && len(d.Images) == 0)
 	}
-	pulled, byDigest := map[string]state.Pin{}, map[string]state.Service{}
+	pulled := map[string]state.Pin{}
+	byDigest := map[string]state.Service{}
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		image := s.Container.Image

@@ -34,7 +34,8 @@ func (r *Releases) withSharedImages(ctx context.Context, c state.Cluster, d exch
 		targets := map[string]bool{}
 		for _, named := range slices.Sorted(maps.Keys(d.Images)) {
 			if imageOf(before.Services[named]) == imageOf(s) {
-				peer, targets[d.Images[named]] = named, true
+				peer = named
+				targets[d.Images[named]] = true
 			}
 		}
 		if _, named := d.Images[name]; named || peer == "" {

@@ -21,12 +21,14 @@ func lastSideBuilds(active, spec state.Spec, given map[string]string) (images ma
 	images = map[string]string{}
 	names := slices.Sorted(maps.Keys(spec.Services))
 	for _, builder := range names {
-		built, last := spec.Services[builder], imageOf(active.Services[builder])
+		built := spec.Services[builder]
+		last := imageOf(active.Services[builder])
 		if !built.HasBuild || built.PullPolicy == "always" || !isSideBuild(built.Project, last) {
 			continue
 		}
 		for _, name := range names {
-			own, shares := imageOf(active.Services[name]), imageOf(spec.Services[name]) == imageOf(built)
+			own := imageOf(active.Services[name])
+			shares := imageOf(spec.Services[name]) == imageOf(built)
 			// With --build --only, the builder's new image hides which services share its image key.
 			leftBehind := given[builder] != "" && repository(own) == repository(last)
 			switch {

@@ -26,7 +26,8 @@ func withoutDigestTags(c state.Cluster, spec state.Spec) state.Spec {
 	}
 	pins := map[string]state.Pin{}
 	for name, s := range spec.Services {
-		image, active := s.Container.Image, c.Spec.Services[name].Container
+		image := s.Container.Image
+		active := c.Spec.Services[name].Container
 		runs := active.Image == image || (inProduction[image] && active.Named != image)
 		tag, digest, found := strings.Cut(image, "@")
 		switch untagged := repository(image) + "@" + digest; {
@@ -44,7 +45,8 @@ func withoutDigestTags(c state.Cluster, spec state.Spec) state.Spec {
 
 // changesPlatform reports whether a host would pull a service's image again, for another platform than its own.
 func changesPlatform(c state.Cluster, s state.Service) bool {
-	platform, active := s.Container.Settings.Platform, c.Spec.Services[s.Name]
+	platform := s.Container.Settings.Platform
+	active := c.Spec.Services[s.Name]
 	unchanged := platform == active.Container.Settings.Platform && imageOf(s) == imageOf(active)
 	if platform == "" || unchanged || isSideBuild(s.Project, imageOf(s)) {
 		return false

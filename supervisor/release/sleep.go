@@ -37,7 +37,8 @@ func (r *Releases) erasedBySleep(ctx context.Context, spec state.Spec) (warnings
 
 // volatileData describes the data that a service appears to store only in its container, or returns "".
 func (r *Releases) volatileData(ctx context.Context, spec state.Spec, s state.Service) string {
-	inMemory, mounts := slices.Collect(maps.Keys(s.Container.Tmpfs)), false
+	inMemory := slices.Collect(maps.Keys(s.Container.Tmpfs))
+	mounts := false
 	for _, m := range s.Container.Mounts {
 		if m.Type == "tmpfs" || isTmpfsVolume(spec, m) {
 			inMemory = append(inMemory, m.Target)

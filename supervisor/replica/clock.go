@@ -32,7 +32,8 @@ func (c *clock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	passed := time.Since(c.began)
-	now, own := c.at.Add(passed), c.own().Round(0)
+	now := c.at.Add(passed)
+	own := c.own().Round(0)
 	switch ahead := own.Sub(now); {
 	case ahead <= 0:
 		return now

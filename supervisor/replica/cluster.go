@@ -47,7 +47,8 @@ type Options struct {
 func NewCluster(o Options) *Cluster {
 	c := &Cluster{Replica: o.Replica, Proposer: NewProposer(o.Log, o.Replica), self: o.Self, log: o.Logger}
 	if o.Peers != nil {
-		c.leader, c.peers = c.LeaderAddress, o.Peers
+		c.leader = c.LeaderAddress
+		c.peers = o.Peers
 	}
 	return c
 }
@@ -151,7 +152,8 @@ func (c *Cluster) register(ctx context.Context) error {
 				c.log.WarnContext(ctx, "cannot register this host, retrying", "err", err)
 			}
 			failing = err != nil
-			retry, changed = time.After(registerRetryDelay), nil
+			retry = time.After(registerRetryDelay)
+			changed = nil
 			if err == nil {
 				continue
 			}

@@ -35,7 +35,8 @@ func (l *AccessLog) read(each func(line []byte, last accesslog.Attempt)) (map[st
 		for a := range accesslog.Parse(line) {
 			c := counts[a.Address]
 			c.Add(a)
-			counts[a.Address], last = c, a
+			counts[a.Address] = c
+			last = a
 		}
 		each(line, last)
 		return nil

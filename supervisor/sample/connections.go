@@ -47,7 +47,8 @@ func count(address string, all sockets) (int, error) {
 	// Key each connection by its client endpoint, so that it counts once.
 	clients := map[netip.AddrPort]struct{}{}
 	err = all(func(local, remote netip.AddrPort) {
-		local, remote = unmap(local), unmap(remote)
+		local = unmap(local)
+		remote = unmap(remote)
 		switch target {
 		case local:
 			clients[remote] = struct{}{}

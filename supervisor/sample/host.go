@@ -109,7 +109,8 @@ func (h *HostStats) readMemory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	h.MemoryTotal, h.MemoryUsed = m.Total, m.Total-min(m.Available, m.Total)
+	h.MemoryTotal = m.Total
+	h.MemoryUsed = m.Total - min(m.Available, m.Total)
 	return nil
 }
 
@@ -118,7 +119,9 @@ func (h *HostStats) readLoad(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	h.Load1, h.Load5, h.Load15 = l.Load1, l.Load5, l.Load15
+	h.Load1 = l.Load1
+	h.Load5 = l.Load5
+	h.Load15 = l.Load15
 	return nil
 }
 
@@ -128,7 +131,8 @@ func (h *HostStats) readDisk(ctx context.Context, path string) error {
 		return err
 	}
 	// A database does not run as root, so its disk is full when df says so.
-	h.DiskTotal, h.DiskUsed = d.Used+d.Free, d.Used
+	h.DiskTotal = d.Used + d.Free
+	h.DiskUsed = d.Used
 	if d.InodesFree <= d.InodesTotal {
 		h.inodes = d.InodesUsedPercent / 100
 	}
@@ -181,6 +185,7 @@ func (h *HostStats) readProcess(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	h.ProcessMemory, h.ProcessCPU = m.RSS, t.User+t.System
+	h.ProcessMemory = m.RSS
+	h.ProcessCPU = t.User + t.System
 	return nil
 }

@@ -74,7 +74,8 @@ const rootEvery = 10 * time.Minute
 func (m *Machine) engineDir(ctx context.Context, now time.Time) string {
 	if now.Sub(m.rootAt) >= rootEvery {
 		if root, err := m.dataRoot(ctx); err == nil {
-			m.root, m.rootAt = root, now
+			m.root = root
+			m.rootAt = now
 		}
 	}
 	return m.root
@@ -90,7 +91,9 @@ func (h *HostStats) takeFullerDisk(ctx context.Context, path string) error {
 	case err != nil:
 		return fmt.Errorf("measure the host's disk of %s: %w", path, err)
 	case other.fullness() > h.fullness():
-		h.DiskTotal, h.DiskUsed, h.inodes = other.DiskTotal, other.DiskUsed, other.inodes
+		h.DiskTotal = other.DiskTotal
+		h.DiskUsed = other.DiskUsed
+		h.inodes = other.inodes
 	}
 	return nil
 }

@@ -93,10 +93,12 @@ func (q *queue) find(net string, port int) error {
 
 // scan sums the port's queues, because each worker may have its own socket.
 func (q *queue) scan(net string, port int) error {
-	length, found := 0, false
+	length := 0
+	found := false
 	err := scanTable(filepath.Join(net, "tcp"+q.version), listens, func(s tableSocket) {
 		if int(s.local.Port()) == port {
-			length, found = length+s.received, true
+			length = length + s.received
+			found = true
 		}
 	})
 	if err == nil && !found {

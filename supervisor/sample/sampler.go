@@ -310,7 +310,8 @@ func (s *Sampler) advance(e *entry, f figures) (autoscale.Sample, bool) {
 	if periods := f.Periods - e.last.Periods; periods > 0 {
 		e.sample.Throttled = float64(f.Throttled-e.last.Throttled) / float64(periods)
 	}
-	e.last, e.measured = f, true
+	e.last = f
+	e.measured = true
 	return e.sample, true
 }
 

@@ -100,7 +100,8 @@ func (t *stream) put(r Reading) {
 func (t *stream) end(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.ended, t.err = true, err
+	t.ended = true
+	t.err = err
 }
 
 func (t *stream) get() (Reading, error) {

@@ -134,7 +134,8 @@ func jobName(name string) string {
 // countSockets returns the number of a container's TCP sockets. The kernel has that number at hand,
 // whereas a list of the connections takes a search of the host's entire table.
 func (s *Sampler) countSockets(pid int) (int, error) {
-	r, total := reader{buffer: s.buffer}, 0
+	r := reader{buffer: s.buffer}
+	total := 0
 	for _, version := range []string{"", "6"} {
 		f, err := openFile(filepath.Join(s.proc, strconv.Itoa(pid), "net", "sockstat"+version))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {

@@ -115,7 +115,9 @@ func (s *Sync) Run(ctx context.Context, edits <-chan Edit) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case e := <-edits:
-			s.last, s.pending, s.failedWith = &e, nil, 0
+			s.last = &e
+			s.pending = nil
+			s.failedWith = 0
 			s.heldUntil = time.Time{}
 		case <-changed:
 			// Most state changes do not affect the spec.
@@ -208,7 +210,8 @@ func (s *Sync) checkUnchangedText(ctx context.Context, c state.Cluster, was Sync
 		}
 	}
 	now := was
-	now.Hash, now.Inputs = s.last.Spec.Hash, encodeInputs(s.last.Inputs)
+	now.Hash = s.last.Spec.Hash
+	now.Inputs = encodeInputs(s.last.Inputs)
 	if now == was {
 		return s.resolved(ctx, c)
 	}

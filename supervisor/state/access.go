@@ -207,7 +207,9 @@ func (cmd RecordAudit) apply(ch *change) error {
 // oldestOfBusiest returns the key of the oldest entry of the identity that has the most
 // entries. Dropping that entry keeps one identity from flushing out the others.
 func oldestOfBusiest(trail Table[AuditEntry]) string {
-	counts, oldest, busiest := map[string]int{}, map[string]string{}, ""
+	counts := map[string]int{}
+	oldest := map[string]string{}
+	busiest := ""
 	for key, e := range trail.All() {
 		if counts[e.Who]++; counts[e.Who] == 1 {
 			oldest[e.Who] = key

@@ -230,7 +230,8 @@ func (ch certificates) keep(c HostCertificate) error {
 
 // end marks a certificate as revoked.
 func (ch certificates) end(c HostCertificate) {
-	c.Replacing, c.Revoked = false, ch.now
+	c.Replacing = false
+	c.Revoked = ch.now
 	ch.HostCertificates = ch.HostCertificates.Put(c.Serial, c)
 }
 

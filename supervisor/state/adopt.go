@@ -12,7 +12,8 @@ func (cmd Survey) apply(ch *change) error {
 		return err
 	}
 	first := h.Surveyed != cmd.Project
-	h.Surveyed, h.Foreign = cmd.Project, slices.Clone(cmd.Foreign)
+	h.Surveyed = cmd.Project
+	h.Foreign = slices.Clone(cmd.Foreign)
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	if first {
 		for _, name := range slices.Sorted(maps.Keys(ch.Spec.Services)) {
@@ -160,7 +161,8 @@ func (ch *change) adopt(a Adoptee, by string) {
 		ch.Scales = ch.Scales.Put(a.Service, scale)
 	}
 	e := instanceEvent(EventContainerAdopted, i)
-	e.Object, e.By = a.Name, by
+	e.Object = a.Name
+	e.By = by
 	ch.event(e)
 }
 
@@ -264,7 +266,8 @@ func (cmd ReturnAdopted) apply(ch *change) error {
 		i.Adopted.Return = true
 		ch.enter(i, Draining, "it is given back")
 		e := instanceEvent(EventContainerReturning, i)
-		e.Object, e.By = i.Adopted.Name, cmd.By
+		e.Object = i.Adopted.Name
+		e.By = cmd.By
 		ch.event(e)
 	}
 	for _, name := range slices.Sorted(maps.Keys(services)) {
@@ -303,7 +306,8 @@ func (ch *change) returnAdopted(i Instance, why string) {
 	ch.enter(i, Failed, why)
 	ch.Takeovers = ch.Takeovers.Put(i.Service, Takeover{Service: i.Service, State: TakeoverReturned, Since: ch.now})
 	e := instanceEvent(EventContainerReturning, i)
-	e.Object, e.Reason = i.Adopted.Name, why
+	e.Object = i.Adopted.Name
+	e.Reason = why
 	ch.event(e)
 }
 

@@ -78,7 +78,8 @@ func (c Cluster) ForeignOf(service string) (hosts []string, all []Foreign) {
 		}
 		for _, f := range h.Foreign {
 			if f.Service == service && !ours[f.Container] {
-				hosts, all = append(hosts, h.Name), append(all, f)
+				hosts = append(hosts, h.Name)
+				all = append(all, f)
 			}
 		}
 	}

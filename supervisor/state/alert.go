@@ -213,7 +213,8 @@ func (cmd RaiseAlert) apply(ch *change) error {
 	if _, raised := ch.Alerts.Get(a.ID()); raised {
 		return refuse("%s of %s is already raised", a.Key, a.Subject)
 	}
-	a.Raised, a.Event = ch.now, ch.LastEvent+1
+	a.Raised = ch.now
+	a.Event = ch.LastEvent + 1
 	ch.Alerts, ch.Onsets = ch.Alerts.Put(a.ID(), a), ch.Onsets.Delete(a.ID())
 	ch.event(Event{Kind: EventProblemRaised, Severity: a.Severity, Object: a.Subject, Project: a.Project, Alert: &a})
 	return nil
@@ -270,7 +271,8 @@ func (cmd ClaimDelivery) apply(ch *change) error {
 	if by := d.ClaimedBy(ch.now); by != "" && by != cmd.Host {
 		return refuse("%s is sending to %s", by, cmd.Receiver)
 	}
-	d.Claim, d.ClaimedAt = cmd.Host, ch.now
+	d.Claim = cmd.Host
+	d.ClaimedAt = ch.now
 	ch.Deliveries = ch.Deliveries.Put(d.Receiver, d)
 	return nil
 }
@@ -281,7 +283,8 @@ func (cmd FinishDelivery) apply(ch *change) error {
 		return refuse("receiver %q not found", cmd.Receiver)
 	}
 	if d.Claim == cmd.Host {
-		d.Claim, d.ClaimedAt = "", time.Time{}
+		d.Claim = ""
+		d.ClaimedAt = time.Time{}
 	}
 	d.Upto = max(d.Upto, min(cmd.Upto, ch.LastEvent))
 	sent := append(slices.Clone(d.Sent), cmd.Sent...)

@@ -48,9 +48,13 @@ func (cmd UpdateAlert) apply(ch *change) error {
 	if !raised {
 		return refuse("%s of %s is not raised", now.Key, now.Subject)
 	}
-	a.Summary, a.Hint, a.Cause, a.FirstStart = now.Summary, now.Hint, now.Cause, now.FirstStart
+	a.Summary = now.Summary
+	a.Hint = now.Hint
+	a.Cause = now.Cause
+	a.FirstStart = now.FirstStart
 	if !a.Severity.AtLeast(now.Severity) {
-		a.Severity, a.Event = now.Severity, ch.LastEvent+1
+		a.Severity = now.Severity
+		a.Event = ch.LastEvent + 1
 		ch.event(Event{Kind: EventProblemRaised, Severity: a.Severity, Object: a.Subject, Project: a.Project, Alert: &a})
 	}
 	ch.Alerts = ch.Alerts.Put(a.ID(), a)

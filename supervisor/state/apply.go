@@ -29,7 +29,8 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 		now = c.Time
 	}
 	ch := &change{Cluster: c, index: index, now: now}
-	ch.Time, ch.Index = now, index
+	ch.Time = now
+	ch.Index = index
 	errs := make([]error, len(p.Commands))
 	for i, cmd := range p.Commands {
 		if ch.Projects.Len() > 0 || c.view != nil {
@@ -139,10 +140,12 @@ func (c Cluster) schedulesSetBack(s shift) Cluster {
 	again := s.was.Sub(s.now) > rearmedAfter
 	c.BackupLines = convert(c.BackupLines, func(old BackupLine) BackupLine {
 		l := shiftedOne(s, old)
-		l.Next, l.VerifyNext = old.Next, old.VerifyNext
+		l.Next = old.Next
+		l.VerifyNext = old.VerifyNext
 		// An extra backup does no harm, unlike hours without one.
 		if again || (c.Supports(stateformat.DataFacts) && s.was.Sub(s.now) > largeCorrection) {
-			l.Schedule, l.Verify = "", ""
+			l.Schedule = ""
+			l.Verify = ""
 		}
 		return l
 	})
@@ -234,7 +237,8 @@ func (ch *change) updateScale(old, s Service) {
 	scale.Service = s.Name
 	switch {
 	case s.Global:
-		scale.Desired, scale.Hold = len(ch.EligibleHosts(s)), nil
+		scale.Desired = len(ch.EligibleHosts(s))
+		scale.Hold = nil
 	case s.Autoscale == nil && scale.Hold == nil:
 		scale.Desired = s.Replicas
 	case s.Autoscale != nil && (!known || (old.Autoscale == nil && scale.Hold == nil)):
@@ -269,7 +273,8 @@ func (ch *change) fitHold(scale *Scale, s Service) {
 	if fit == held {
 		return
 	}
-	scale.Hold, scale.Desired = &fit, fit
+	scale.Hold = &fit
+	scale.Desired = fit
 	ch.event(Event{Kind: EventHeld, Service: s.Name, Count: fit, Was: held})
 }
 
@@ -306,9 +311,11 @@ func (cmd ScaleTo) apply(ch *change) error {
 	if d.To > d.From {
 		scale.LastOut = ch.now
 	} else {
-		kind, scale.LastIn = EventScaledIn, ch.now
+		kind = EventScaledIn
+		scale.LastIn = ch.now
 	}
-	scale.Desired, scale.Decision = d.To, d
+	scale.Desired = d.To
+	scale.Decision = d
 	ch.Scales = ch.Scales.Put(cmd.Service, scale)
 	ch.event(Event{Kind: kind, Service: cmd.Service, Was: d.From, Count: d.To, Decision: &d})
 	return nil
@@ -352,7 +359,8 @@ func (cmd Hold) apply(ch *change) error {
 		return refuse("%d is outside the range of %s: x-autoscale.min %d, max %d", n, cmd.Service, s.MinInstances(), s.Autoscale.Max)
 	}
 	before := scale.Desired
-	scale.Hold, scale.Desired = &n, n
+	scale.Hold = &n
+	scale.Desired = n
 	ch.Scales = ch.Scales.Put(cmd.Service, scale)
 	ch.event(Event{Kind: EventHeld, Service: cmd.Service, By: "an operator", Count: n, Was: before})
 	ch.wake(cmd.Service, "manual scaling")

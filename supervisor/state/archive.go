@@ -193,7 +193,8 @@ func (h Chain) InBuckets() bool { return isBucket(h.Head().Target) }
 func (h Chain) GapAfter(b BaseBackup) (first WALGap, found bool) {
 	for _, g := range h.Gaps {
 		if g.To > h.Source.SegmentStart(b.Start) && (!found || g.From < first.From) {
-			first, found = g, true
+			first = g
+			found = true
 		}
 	}
 	return first, found
@@ -204,7 +205,8 @@ func (h Chain) GapAfter(b BaseBackup) (first WALGap, found bool) {
 func (h Chain) Reach(b BaseBackup) (until time.Time, ok bool) {
 	head := h.Head()
 	if g, found := h.GapAfter(b); found {
-		head.End, head.Until = g.From, g.After
+		head.End = g.From
+		head.Until = g.After
 	}
 	return head.Until, !b.Damaged && !b.Expired && !b.Absent && head.End >= b.End && !head.Until.Before(b.Ended)
 }

@@ -122,7 +122,8 @@ func (cmd ReportArchiveServer) apply(ch *change) error {
 		return err
 	}
 	a, _ := ch.Archives.Get(cmd.Service)
-	a.Service, a.Server = cmd.Service, cmd.Server
+	a.Service = cmd.Service
+	a.Server = cmd.Server
 	ch.Archives = ch.Archives.Put(cmd.Service, a)
 	return nil
 }
@@ -272,10 +273,13 @@ func (cmd ForgetBases) apply(ch *change) error {
 // replayTested records the result of a restore test of a continuous backup.
 func (cmd FinishTask) replayTested(ch *change, t Task) {
 	e := t.event(EventDrillFailed)
-	e.Reason, e.Damaged = cmd.Error, cmd.Damaged
+	e.Reason = cmd.Error
+	e.Damaged = cmd.Damaged
 	a, _ := ch.Archives.Get(t.Service)
 	if a.Service, a.Test = t.Service, a.Test.after(ch.now, cmd.Error); cmd.Error == "" {
-		a.Tested, e.Kind, e.Detail = ch.now, EventDrillPassed, cmd.Detail
+		a.Tested = ch.now
+		e.Kind = EventDrillPassed
+		e.Detail = cmd.Detail
 	}
 	a.Test.Needs = cmd.Needs
 	ch.Archives = ch.Archives.Put(t.Service, a)
@@ -287,7 +291,8 @@ func (a Archive) setBack(s shift) Archive {
 	a.Tested, a.Base, a.Test, a.Prune = shiftedOne(s, a.Tested), shiftedOne(s, a.Base), shiftedOne(s, a.Test), shiftedOne(s, a.Prune)
 	a.Chains = slices.Clone(a.Chains)
 	for k, h := range a.Chains {
-		a.Chains[k].Began, a.Chains[k].Closed = shiftedOne(s, h.Began), shiftedOne(s, h.Closed)
+		a.Chains[k].Began = shiftedOne(s, h.Began)
+		a.Chains[k].Closed = shiftedOne(s, h.Closed)
 	}
 	return a
 }

@@ -65,7 +65,8 @@ func (cmd ContinueChain) apply(ch *change) error {
 // abandonAfter forgets the WAL that the receiver got from the old primary, but the standby did not.
 func (h *Chain) abandonAfter(end LSN) {
 	for k, c := range h.Copies {
-		h.Copies[k].Start, h.Copies[k].End = min(c.Start, end), min(c.End, end)
+		h.Copies[k].Start = min(c.Start, end)
+		h.Copies[k].End = min(c.End, end)
 	}
 	h.Gaps = slices.DeleteFunc(h.Gaps, func(g WALGap) bool { return g.From >= end })
 	for k, g := range h.Gaps {

@@ -265,8 +265,11 @@ func (cmd ArmBackup) apply(ch *change) error {
 	}
 	line, _ := ch.BackupLines.Get(cmd.Service)
 	line.Service = cmd.Service
-	line.Schedule, line.Verify, line.Timezone = cmd.Schedule, cmd.Verify, cmd.Timezone
-	line.Next, line.VerifyNext = cmd.Next, cmd.VerifyNext
+	line.Schedule = cmd.Schedule
+	line.Verify = cmd.Verify
+	line.Timezone = cmd.Timezone
+	line.Next = cmd.Next
+	line.VerifyNext = cmd.VerifyNext
 	ch.BackupLines = ch.BackupLines.Put(line.Service, line)
 	return nil
 }
@@ -299,7 +302,8 @@ func (cmd PostponeRestoreTest) apply(ch *change) error {
 // unacknowledged drop.
 func (ch *change) recordBackup(r BackupRecord) {
 	ch.Backups = ch.Backups.Put(BackupKey(r.Service, r.ID), r)
-	n, held := 0, map[string]bool{}
+	n := 0
+	held := map[string]bool{}
 	for b := range ch.BackupsOf(r.Service) {
 		n++
 		if b.HoldsPruning() {

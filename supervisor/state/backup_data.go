@@ -82,7 +82,8 @@ const (
 func (c Cluster) outlivingBackups(service string) map[string]bool {
 	c = c.For(service)
 	p, _ := c.Pruning.Get(service)
-	ids, covered := map[string]bool{}, map[int64]bool{}
+	ids := map[string]bool{}
+	covered := map[int64]bool{}
 	for b := range c.BackupsOf(service) {
 		if b.Before <= p.GivenUp || b.Damaged != "" || b.Unavailable() {
 			continue

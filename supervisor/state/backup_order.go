@@ -30,10 +30,13 @@ func CompareBackups(a, b BackupRecord) int {
 
 // reorders reports whether the keys of a service's backups are not in the order of the Raft log.
 func (c Cluster) reorders(service string) bool {
-	n, sorted := 0, true
+	n := 0
+	sorted := true
 	var last BackupRecord
 	for _, r := range c.Backups.Prefix(service + "/") {
-		n, sorted, last = n+1, sorted && CompareBackups(last, r) <= 0, r
+		n = n + 1
+		sorted = sorted && CompareBackups(last, r) <= 0
+		last = r
 	}
 	// Apply depends on the order only while there are too many records, and older hosts use the keys.
 	return !sorted && (n <= maxBackups || c.Supports(stateformat.DataFacts))
@@ -93,7 +96,8 @@ func aged(all []backup.Kept, step time.Duration) []backup.Kept {
 	var highest time.Time
 	for n, k := range all {
 		if n > 0 {
-			last, passed := out[n-1].At, k.At.Sub(all[n-1].At)
+			last := out[n-1].At
+			passed := k.At.Sub(all[n-1].At)
 			if passed < 0 {
 				out[n].At = last.Add(step)
 			} else if k.At.Before(highest) {

@@ -107,7 +107,8 @@ func (ch *change) editChains(service string, edit func(*Chain)) {
 
 // storeChange returns the setting by which next stores a service's backups differently from old, or "".
 func storeChange(old, next Spec, service string) string {
-	was, is := old.BackupOf(service), next.BackupOf(service)
+	was := old.BackupOf(service)
+	is := next.BackupOf(service)
 	switch {
 	case is.HasRemoteTarget() && old.Backup.Store() != next.Backup.Store():
 		return "the S3 endpoint"
@@ -122,7 +123,8 @@ func (ch *change) followStore(old Spec) {
 	if !ch.Supports(stateformat.DataFacts) {
 		return
 	}
-	was, is := old.Backup.Store(), ch.Spec.Backup.Store()
+	was := old.Backup.Store()
+	is := ch.Spec.Backup.Store()
 	for key, r := range ch.Backups.All() {
 		if was != is && ch.Owns(r.Service) {
 			ch.Backups = ch.Backups.Put(key, r.afterSwitch(was, is))
@@ -156,7 +158,8 @@ func (ch *change) switchChain(service string, h *Chain, active string) {
 		h.Bases[k].Absent = h.Store != active
 	}
 	for k := range h.Copies {
-		h.Copies[k].Complete, h.Copies[k].Error = true, ""
+		h.Copies[k].Complete = true
+		h.Copies[k].Error = ""
 	}
 	if h.Open() {
 		h.Closed = ch.now
@@ -240,7 +243,8 @@ func (cmd ReportBackups) apply(ch *change) error {
 		if _, absent := r.Absent[cmd.Target]; absent {
 			r = r.foundIn(cmd.Target)
 		}
-		r.Began, r.Ended = f.Began, f.Ended
+		r.Began = f.Began
+		r.Ended = f.Ended
 		ch.Backups = ch.Backups.Put(BackupKey(cmd.Service, f.ID), r)
 	}
 	return nil

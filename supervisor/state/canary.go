@@ -106,7 +106,8 @@ func (c Cluster) ServiceOf(i Instance) (Service, bool) {
 // instances, and those that would have to wait for promotion.
 func (c Cluster) CanaryServices(next Spec) (serving, held []string) {
 	for _, name := range slices.Sorted(maps.Keys(next.Services)) {
-		s, old := next.Services[name], c.Spec.Services[name]
+		s := next.Services[name]
+		old := c.Spec.Services[name]
 		switch {
 		case s.Hash == old.Hash:
 		case c.canaryLacksSidecar(next, name):
@@ -178,7 +179,8 @@ func (cmd Promote) apply(ch *change) error {
 	if err := ch.canary(cmd.Canary); err != nil {
 		return err
 	}
-	old, next := ch.Spec, ch.Canary.Spec
+	old := ch.Spec
+	next := ch.Canary.Spec
 	if err := ch.confirmStorage(next, nil); err != nil {
 		return err
 	}
@@ -245,7 +247,8 @@ func (ch *change) endCanary(as CanaryState, why string) {
 func (ch *change) failCanary(i Instance, cmd Fail) {
 	ch.enter(i, Failed, cmd.Reason)
 	e := instanceEvent(EventInstanceFailed, i)
-	e.Role, e.Reason = RoleCanary, cmd.Reason
+	e.Role = RoleCanary
+	e.Reason = cmd.Reason
 	ch.event(e)
 	switch {
 	case cmd.NameTaken:

@@ -47,7 +47,9 @@ func (c Certificate) RenewalDue() time.Time {
 // setBack shifts the times that the cluster has recorded, but not the CA's times.
 func (c Certificate) setBack(s shift) Certificate {
 	k := shiftedOne(s, c)
-	k.NotBefore, k.NotAfter, k.RenewAt = c.NotBefore, c.NotAfter, c.RenewAt
+	k.NotBefore = c.NotBefore
+	k.NotAfter = c.NotAfter
+	k.RenewAt = c.RenewAt
 	return k
 }
 
@@ -225,7 +227,11 @@ func (cmd BeginCertOrder) apply(ch *change) error {
 		return refuse("the daily order limit has been reached; the next order can start at %s", again.UTC().Format(time.RFC3339))
 	}
 	o, _ := ch.CertOrders.Get(cmd.Name)
-	o.Name, o.Host, o.Began, o.Ended, o.Demanded = cmd.Name, cmd.Host, ch.now, time.Time{}, false
+	o.Name = cmd.Name
+	o.Host = cmd.Host
+	o.Began = ch.now
+	o.Ended = time.Time{}
+	o.Demanded = false
 	ch.CertOrders = ch.CertOrders.Put(cmd.Name, o)
 	ch.CertOrderTimes = append(slices.Clone(recentOrders(ch.CertOrderTimes, ch.now)), ch.now)
 	ch.countSideOrder(cmd.Name)
@@ -239,7 +245,10 @@ func (cmd FailCertOrder) recordIn(o CertOrder, ch *change) (CertOrder, error) {
 		return o, refuse("no certificate order for %s is in progress on %s", cmd.Name, cmd.Host)
 	}
 	o.Failures++
-	o.Ended, o.Error, o.Challenge, o.At = ch.now, cmd.Error, cmd.Challenge, cmd.At
+	o.Ended = ch.now
+	o.Error = cmd.Error
+	o.Challenge = cmd.Challenge
+	o.At = cmd.At
 	wait := CertBackoff(o.Failures)
 	switch {
 	case cmd.Unreachable:
@@ -357,7 +366,8 @@ func (cmd DemandCertificate) apply(ch *change) error {
 		return refuse("the certificate for %s must be imported (tls: manual)", cmd.Name)
 	}
 	o, _ := ch.CertOrders.Get(cmd.Name)
-	o.Name, o.Demanded = cmd.Name, true
+	o.Name = cmd.Name
+	o.Demanded = true
 	ch.CertOrders = ch.CertOrders.Put(cmd.Name, o)
 	return nil
 }
@@ -367,7 +377,8 @@ func (cmd PlanRenewal) apply(ch *change) error {
 	if !ok || c.Fingerprint != cmd.Fingerprint {
 		return refuse("%s has another certificate", cmd.Name)
 	}
-	c.RenewAt, c.Looked = cmd.RenewAt, ch.now
+	c.RenewAt = cmd.RenewAt
+	c.Looked = ch.now
 	ch.Certificates = ch.Certificates.Put(c.Name, c)
 	return nil
 }

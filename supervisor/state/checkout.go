@@ -119,7 +119,8 @@ func (c Cluster) OmitKnown(cmd Command) Command {
 		known := c.contents()
 		return s.mapFiles(func(f *InputFile) {
 			if _, ok := known[f.ID]; ok {
-				f.Data, f.Omitted = nil, true
+				f.Data = nil
+				f.Omitted = true
 			}
 		})
 	}
@@ -144,7 +145,8 @@ func (c Cluster) withContents(s Spec) (_ Spec, err error) {
 		data, ok := known[f.ID]
 		switch {
 		case ok && (f.Omitted || slices.Equal(data, f.Data)):
-			f.Data, f.Omitted = data, false
+			f.Data = data
+			f.Omitted = false
 		case f.Omitted:
 			err = refuse("no retained revision has the content of %s", f.Name)
 		}

@@ -33,7 +33,8 @@ func (s Spec) coverageOf(service string) coverage {
 func (c Cluster) coverageOf(service string) coverage {
 	c = c.For(service)
 	v := c.Spec.coverageOf(service)
-	grouped, s := v.sameCopy, c.Spec.Services[service]
+	grouped := v.sameCopy
+	s := c.Spec.Services[service]
 	home, _ := c.Hosts.Get(c.HomeOf(s))
 	v.sameCopy = func(other string, m Mount) bool {
 		host := c.HomeOf(c.Spec.Services[other])
@@ -65,7 +66,8 @@ func (v coverage) owner(m Mount) (owner string) {
 		for _, outer := range v.BackedUpStorage(name) {
 			larger := !v.byName && outer.Contains(best) && !best.Contains(outer)
 			if outer.Contains(m) && (owner == "" || larger) && v.sameCopy(name, m) {
-				owner, best = name, outer
+				owner = name
+				best = outer
 			}
 		}
 	}

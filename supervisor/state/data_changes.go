@@ -72,7 +72,8 @@ func (ch *change) followReplacedData(result *TaskResult) {
 	if !ch.Supports(stateformat.Avoidance) {
 		return
 	}
-	h, v := ch.historyOf(service), ch.restoredVersion(t)
+	h := ch.historyOf(service)
+	v := ch.restoredVersion(t)
 	if b, _ := ch.FindBackup(t.Backup); t.Only != "" && len(b.Databases) != 1 {
 		v = v.shared(h.current())
 	}

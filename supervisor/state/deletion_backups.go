@@ -66,11 +66,14 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 	outliving := c.outlivingBackups(service)
 	for _, e := range c.expire(service, now, dropped) {
 		b, _ := c.Backups.Get(BackupKey(service, e.ID))
-		e.At, e.Size = b.Began, b.Size
+		e.At = b.Began
+		e.Size = b.Size
 		if needed[b.Before] == b.ID || c.For(service).rollbackRestores(b.ID) {
-			e.Hold, e.Until = HeldByRevision, time.Time{}
+			e.Hold = HeldByRevision
+			e.Until = time.Time{}
 		} else if until := b.originalBegan().Add(PreDeployHold); now.Before(until) && outliving[b.ID] {
-			e.Hold, e.Until = HeldByRevision, until
+			e.Hold = HeldByRevision
+			e.Until = until
 		} else if e.Hold == "" && c.stranded(b) {
 			e.Hold = HeldByLostHost
 		}
@@ -94,7 +97,8 @@ func (c Cluster) expire(service string, now time.Time, dropped func(Retention) [
 		ids := dropped(r)
 		for n, e := range all {
 			if e.Hold == "" && !slices.Contains(ids, e.ID) {
-				all[n].Hold, all[n].Until = HeldByRetention, until
+				all[n].Hold = HeldByRetention
+				all[n].Until = until
 			}
 		}
 	}
@@ -112,7 +116,8 @@ func (c Cluster) expire(service string, now time.Time, dropped func(Retention) [
 	until, corrected := waitEnd(p.Corrected, now)
 	for n, e := range all {
 		if e.Hold == "" && hold == "" && corrected {
-			all[n].Hold, all[n].Until = HeldByClock, until
+			all[n].Hold = HeldByClock
+			all[n].Until = until
 		} else {
 			all[n].Hold = cmp.Or(e.Hold, hold)
 		}
@@ -175,11 +180,14 @@ func (c Cluster) ExpiredBases(service string, now time.Time) []Expiry {
 				continue
 			}
 			e := &all[n]
-			e.Chain, e.At, e.Size = h.ID, b.Ended, b.Proof.Size
+			e.Chain = h.ID
+			e.At = b.Ended
+			e.Size = b.Proof.Size
 			if e.Hold == "" && !h.InBuckets() && !c.hostAvailable(h.Receiver) {
 				e.Hold = HeldByLostHost
 			} else if e.Hold == "" && jumped {
-				e.Hold, e.Until = HeldByClock, until
+				e.Hold = HeldByClock
+				e.Until = until
 			}
 		}
 	}
@@ -228,7 +236,9 @@ func (a Archive) basesOutside(window time.Duration, end time.Time) (ids []string
 		return nil
 	}
 	cutoff := end.Add(-window)
-	needNewest, needFirst, needVerified := true, true, a.Test.Count > 0
+	needNewest := true
+	needFirst := true
+	needVerified := a.Test.Count > 0
 	next := end
 	for _, h := range slices.Backward(a.Chains) {
 		for k, b := range slices.Backward(h.Bases) {
@@ -241,13 +251,16 @@ func (a Archive) basesOutside(window time.Duration, end time.Time) (ids []string
 			// The WAL of an open chain's last backup may not be uploaded yet.
 			kept := b.Ended.After(cutoff) || (h.Open() && k == len(h.Bases)-1)
 			if usable && needFirst && !b.Ended.After(cutoff) && until.After(cutoff) {
-				kept, needFirst = true, false
+				kept = true
+				needFirst = false
 			}
 			if usable && needNewest {
-				kept, needNewest = true, false
+				kept = true
+				needNewest = false
 			}
 			if usable && needVerified && b.Verified {
-				kept, needVerified = true, false
+				kept = true
+				needVerified = false
 			}
 			if !kept && !b.Expired && !b.Absent {
 				ids = append(ids, b.ID)

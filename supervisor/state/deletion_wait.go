@@ -18,7 +18,8 @@ type Retention struct {
 
 func (s Spec) retentionOf(service string) (r Retention) {
 	if b := s.BackupOf(service); b != nil {
-		r.Keep, r.Timezone = b.Keep, b.Timezone
+		r.Keep = b.Keep
+		r.Timezone = b.Timezone
 	}
 	if settings := s.ContinuousOf(service); settings != nil {
 		r.Window = settings.Keep
@@ -28,7 +29,9 @@ func (s Spec) retentionOf(service string) (r Retention) {
 
 // widened returns r, extended to retain every backup that other retains.
 func (r Retention) widened(other Retention) Retention {
-	a, b, all := r.Keep, other.Keep, backup.Retention{}
+	a := r.Keep
+	b := other.Keep
+	all := backup.Retention{}
 	// No count in r's time zone selects the backups of another zone's days.
 	sameDays := r.Timezone == other.Timezone || b.Daily+b.Weekly+b.Monthly == 0
 	if r.Keep = all; a != all && b != all && sameDays {
@@ -88,10 +91,12 @@ func (ch *change) followRetention(old Spec) {
 		return
 	}
 	for _, name := range ch.Spec.BackedUp() {
-		was, is := old.retentionOf(name), ch.Spec.retentionOf(name)
+		was := old.retentionOf(name)
+		is := ch.Spec.retentionOf(name)
 		backups, bases := ch.stored(name)
 		if !backups {
-			was.Keep, was.Timezone = is.Keep, is.Timezone
+			was.Keep = is.Keep
+			was.Timezone = is.Timezone
 		}
 		if !bases {
 			was.Window = is.Window
@@ -101,13 +106,16 @@ func (ch *change) followRetention(old Spec) {
 		reverted := waiting && is.covers(p.Former)
 		switch {
 		case reverted && is.covers(was):
-			p.Former, p.Shortened = Retention{}, time.Time{}
+			p.Former = Retention{}
+			p.Shortened = time.Time{}
 		case is.covers(was):
 			continue
 		case waiting && !reverted:
-			p.Former, p.Shortened = p.Former.widened(was), ch.now
+			p.Former = p.Former.widened(was)
+			p.Shortened = ch.now
 		default:
-			p.Former, p.Shortened = was, ch.now
+			p.Former = was
+			p.Shortened = ch.now
 		}
 		ch.Pruning = ch.Pruning.Put(name, p)
 	}

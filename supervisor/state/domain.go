@@ -139,7 +139,10 @@ type ListDomains struct {
 func (cmd ListDomains) apply(ch *change) error {
 	for _, name := range cmd.Add {
 		if d, known := ch.Domains.Get(name); !known || !d.Left.IsZero() {
-			d.Name, d.Since, d.Left, d.Astray = name, ch.now, time.Time{}, ""
+			d.Name = name
+			d.Since = ch.now
+			d.Left = time.Time{}
+			d.Astray = ""
 			ch.Domains = ch.Domains.Put(name, d)
 		}
 	}
@@ -168,7 +171,10 @@ func (cmd ListDomains) apply(ch *change) error {
 	if cmd.Held == 0 {
 		l.Acknowledged = 0
 	}
-	l.Error, l.Held, l.Skipped, l.SkippedCount = cmd.Error, cmd.Held, cmd.Skipped, cmd.SkippedCount
+	l.Error = cmd.Error
+	l.Held = cmd.Held
+	l.Skipped = cmd.Skipped
+	l.SkippedCount = cmd.SkippedCount
 	return nil
 }
 
@@ -243,11 +249,13 @@ func (cmd OrderDomain) apply(ch *change) (err error) {
 		err = ch.keepDomainCertificate(&d, *cmd.Keep)
 	case cmd.Demand != nil:
 		// The checks start again at their shortest interval.
-		d.Order.Demanded, d.Since = true, ch.now
+		d.Order.Demanded = true
+		d.Since = ch.now
 	case d.Certificate.Fingerprint != cmd.Plan.Fingerprint:
 		err = refuse("%s has another certificate", d.Name)
 	default:
-		d.Certificate.RenewAt, d.Certificate.Looked = cmd.Plan.RenewAt, ch.now
+		d.Certificate.RenewAt = cmd.Plan.RenewAt
+		d.Certificate.Looked = ch.now
 	}
 	if err == nil {
 		ch.Domains = ch.Domains.Put(d.Name, d)
@@ -260,7 +268,12 @@ func (ch *change) beginDomainOrder(d *Domain, host string) error {
 		return refuse("the order limit for domains has been reached; the next order can start at %s", again.UTC().Format(time.RFC3339))
 	}
 	o := &d.Order
-	o.Name, o.Host, o.Began, o.Ended, o.Demanded, d.Astray = d.Name, host, ch.now, time.Time{}, false, ""
+	o.Name = d.Name
+	o.Host = host
+	o.Began = ch.now
+	o.Ended = time.Time{}
+	o.Demanded = false
+	d.Astray = ""
 	ch.DomainList.OrderTimes = append(ch.DomainList.recentOrders(ch.now), ch.now)
 	return nil
 }

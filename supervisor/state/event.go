@@ -361,7 +361,8 @@ const maxRepeats = MaxEvents / 10
 
 func (ch *change) event(e Event) {
 	ch.LastEvent++
-	e.Seq, e.At = ch.LastEvent, ch.now
+	e.Seq = ch.LastEvent
+	e.At = ch.now
 	e.Project = cmp.Or(e.Project, ch.projectOf(e.Service), ch.view.scope())
 	e.Severity = cmp.Or(e.Severity, SeverityOf(e.Kind))
 	ch.Events = ch.Events.Put(eventKey(e.Seq), e)
@@ -384,7 +385,8 @@ func (ch *change) displacedEvent() string {
 		first string
 		count int
 	}
-	most, all := maxRepeats, map[series]*tally{}
+	most := maxRepeats
+	all := map[series]*tally{}
 	recycling := recyclingServices(ch.Cluster)
 	for key, e := range ch.Events.All() {
 		s := series{kind: e.Kind, service: e.Service, host: e.Host}
@@ -401,7 +403,8 @@ func (ch *change) displacedEvent() string {
 			all[s] = t
 		}
 		if t.count++; t.count > most {
-			most, oldest = t.count, t.first
+			most = t.count
+			oldest = t.first
 		}
 	}
 	return oldest

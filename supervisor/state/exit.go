@@ -37,7 +37,8 @@ func (cmd ReportExit) apply(ch *change) error {
 	i.Exited = true
 	ch.enter(i, Draining, "it exited with code 0")
 	e := instanceEvent(EventInstanceExited, i)
-	e.Role, e.Duration = i.Role, cmd.Uptime
+	e.Role = i.Role
+	e.Duration = cmd.Uptime
 	ch.event(e)
 	return nil
 }

@@ -53,7 +53,9 @@ func (cmd ReportHealth) apply(ch *change) error {
 	if cmd.Unhealthy == "" {
 		e.Kind, e.Duration = EventInstanceHealthy, ch.now.Sub(i.UnhealthySince)
 	}
-	i.Unhealthy, i.UnhealthySince, i.Slow = cmd.Unhealthy, time.Time{}, cmd.Slow
+	i.Unhealthy = cmd.Unhealthy
+	i.UnhealthySince = time.Time{}
+	i.Slow = cmd.Slow
 	if cmd.Unhealthy != "" {
 		i.UnhealthySince = ch.now
 	}

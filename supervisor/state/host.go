@@ -221,9 +221,17 @@ func (cmd RegisterHost) apply(ch *change) error {
 	if err := ch.checkPoolRegistration(cmd); err != nil {
 		return err
 	}
-	h.Name, h.Server, h.Peer, h.Address = cmd.Name, cmd.Server, cmd.Peer, cmd.Address
-	h.CPUs, h.Memory, h.Labels, h.Version, h.Format = cmd.CPUs, cmd.Memory, maps.Clone(cmd.Labels), cmd.Version, cmd.Format
-	h.Surveys, h.Platform = cmd.Surveys, cmd.Platform
+	h.Name = cmd.Name
+	h.Server = cmd.Server
+	h.Peer = cmd.Peer
+	h.Address = cmd.Address
+	h.CPUs = cmd.CPUs
+	h.Memory = cmd.Memory
+	h.Labels = maps.Clone(cmd.Labels)
+	h.Version = cmd.Version
+	h.Format = cmd.Format
+	h.Surveys = cmd.Surveys
+	h.Platform = cmd.Platform
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	if !known {
 		ch.event(Event{Kind: EventHostJoined, Host: h.Name})
@@ -314,7 +322,8 @@ func (cmd HostReturned) apply(ch *change) error {
 		// A drained host that is reset announces no reboot.
 		h.Reboot = Reboot{Began: h.Lost, Ended: ch.now}
 	}
-	h.Lost, h.Superseded = time.Time{}, nil
+	h.Lost = time.Time{}
+	h.Superseded = nil
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	return nil
 }

@@ -95,7 +95,8 @@ func (c Cluster) CheckPoolChange(next Spec) error {
 
 // followPool updates the pool's status after the active spec has replaced old.
 func (ch *change) followPool(old Spec) {
-	was, is := cmp.Or(old.HostPool, ch.PoolSpec().HostPool), ch.Spec.HostPool
+	was := cmp.Or(old.HostPool, ch.PoolSpec().HostPool)
+	is := ch.Spec.HostPool
 	if token := providerToken(ch.Spec); token != "" && token != providerToken(old) {
 		ch.Pool.TokenRevision = 0
 	}
@@ -117,7 +118,9 @@ func (ch *change) followPool(old Spec) {
 	}
 	ch.Pool.Revision = 0
 	if was != nil && !(was.SameProvider(*is) && slices.Equal(was.hetzner().ServerTypes, is.hetzner().ServerTypes)) {
-		ch.Pool.CPUs, ch.Pool.Memory, ch.Pool.Platform = 0, 0, ""
+		ch.Pool.CPUs = 0
+		ch.Pool.Memory = 0
+		ch.Pool.Platform = ""
 	}
 }
 
@@ -134,7 +137,8 @@ func providerToken(s Spec) string {
 	if s.HostPool == nil || s.HostPool.Hetzner == nil {
 		return ""
 	}
-	path, in := filepath.Clean(s.HostPool.Hetzner.TokenFile), s.Inputs.orZero()
+	path := filepath.Clean(s.HostPool.Hetzner.TokenFile)
+	in := s.Inputs.orZero()
 	for _, f := range in.Files {
 		if filepath.Join(in.Dir, f.Name) == path {
 			return path + "\n" + string(f.Data)
@@ -148,7 +152,8 @@ func providerToken(s Spec) string {
 func (ch *change) installEarlier(s Spec) {
 	newest, was := ch.Pool.TokenRevision, ch.PoolSpec()
 	ch.install(ch.WithActiveCredentials(s))
-	before, after := providerToken(was), providerToken(ch.PoolSpec())
+	before := providerToken(was)
+	after := providerToken(ch.PoolSpec())
 	if newest == 0 && before != "" && before != after {
 		newest = was.Revision
 	}

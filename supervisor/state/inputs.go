@@ -163,7 +163,8 @@ func (in *Inputs) orZero() Inputs {
 // Same reports whether two specs have the same content, text and inputs, so that
 // replacing one with the other needs no revision.
 func (s Spec) Same(other Spec) bool {
-	a, b := s.Inputs.orZero(), other.Inputs.orZero()
+	a := s.Inputs.orZero()
+	b := other.Inputs.orZero()
 	return s.Hash == other.Hash && s.Source == other.Source && slices.Equal(a.Overrides, b.Overrides) &&
 		maps.Equal(fileIDs(a), fileIDs(b)) && maps.Equal(variableIDs(a), variableIDs(b)) && s.sameSharedMounts(other)
 }
@@ -252,16 +253,20 @@ var initialPassword = regexp.MustCompile(`^(POSTGRES|POSTGRESQL|MYSQL|MARIADB|MO
 // differs between two specs.
 func PasswordWarnings(old, now Spec) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(now.Services)) {
-		before, s := old.Services[name], now.Services[name]
+		before := old.Services[name]
+		s := now.Services[name]
 		if !before.Stateful || before.Hash == s.Hash || (!before.isDatabase() && !strings.Contains(repository(before), "mongo")) {
 			continue
 		}
-		was, is := environmentOf(before), environmentOf(s)
+		was := environmentOf(before)
+		is := environmentOf(s)
 		for _, variable := range slices.Sorted(maps.Keys(is)) {
 			earlier, had := was[variable]
-			what, changed := variable, earlier != is[variable]
+			what := variable
+			changed := earlier != is[variable]
 			if strings.HasSuffix(variable, "_FILE") {
-				what, changed = "the password in "+is[variable], contentAt(before.Container, earlier) != contentAt(s.Container, is[variable])
+				what = "the password in " + is[variable]
+				changed = contentAt(before.Container, earlier) != contentAt(s.Container, is[variable])
 			}
 			if had && changed && initialPassword.MatchString(variable) {
 				warnings = append(warnings, fmt.Sprintf("%s: %s changes, but the database keeps its current password; change it in the database too", name, what))

@@ -141,9 +141,11 @@ func (cmd Observe) apply(ch *change) error {
 	}
 	switch {
 	case cmd.Phase == Starting && i.Phase == Assigned:
-		i.Container, i.Address = cmd.Container, cmd.Address
+		i.Container = cmd.Container
+		i.Address = cmd.Address
 	case cmd.Phase == Ready && (i.Phase == Starting || i.Phase == Assigned):
-		i.Container, i.Address = cmd.Container, cmd.Address
+		i.Container = cmd.Container
+		i.Address = cmd.Address
 		if i.Role != RoleSpare {
 			ready := instanceEvent(EventInstanceReady, i)
 			ready.Duration = ch.now.Sub(laterOf(i.PlacedAt, i.UnparkedAt))
@@ -184,10 +186,12 @@ func (cmd Fail) apply(ch *change) error {
 	if (cmd.Stopped && i.Role != RoleJob) || i.Phase == Parked || i.Returning() {
 		ch.enter(i, Failed, cmd.Reason)
 		stopped := instanceEvent(EventInstanceFailed, i)
-		stopped.Reason, stopped.Severity = cmd.Reason, SeverityWarning
+		stopped.Reason = cmd.Reason
+		stopped.Severity = SeverityWarning
 		if i.Role == RoleSpare {
 			// Clients are not affected.
-			stopped.Role, stopped.Severity = i.Role, SeverityInfo
+			stopped.Role = i.Role
+			stopped.Severity = SeverityInfo
 		}
 		ch.event(stopped)
 		return nil
@@ -360,10 +364,15 @@ func (cmd Gone) apply(ch *change) error {
 
 func (ch *change) enter(i Instance, p Phase, reason string) {
 	ch.recordTriedBy(i)
-	i.Phase, i.PhaseAt, i.PhaseIndex = p, ch.now, ch.index
+	i.Phase = p
+	i.PhaseAt = ch.now
+	i.PhaseIndex = ch.index
 	i.Reserve = false
 	i.AfterJobs = i.AfterJobs && p == Draining
-	i.Unhealthy, i.UnhealthySince, i.Slow, i.SlowStart = "", time.Time{}, false, ""
+	i.Unhealthy = ""
+	i.UnhealthySince = time.Time{}
+	i.Slow = false
+	i.SlowStart = ""
 	i.Avoided = ""
 	if reason != "" {
 		i.Reason = reason

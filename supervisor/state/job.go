@@ -140,9 +140,11 @@ func (ch jobs) markDue(old Spec, back bool) {
 		}
 		run := JobRun{Service: name, Revision: ch.Spec.Revision, Due: ch.now}
 		if back {
-			run.State, run.Ended = JobCompleted, ch.now
+			run.State = JobCompleted
+			run.Ended = ch.now
 		} else if running, ok := ch.reusableRun(s, old); ok {
-			run.Due, run.Failures = running.Due, running.Failures
+			run.Due = running.Due
+			run.Failures = running.Failures
 		}
 		ch.Jobs = ch.Jobs.Put(name, run)
 		if s.Once() && !back && !ch.Rollout.Of(name) {
@@ -230,7 +232,10 @@ func (cmd Complete) apply(ch *change) error {
 	if !run.belongs(i, s) {
 		return nil
 	}
-	run.Service, run.State, run.Ended, run.Why = i.Service, JobCompleted, ch.now, ""
+	run.Service = i.Service
+	run.State = JobCompleted
+	run.Ended = ch.now
+	run.Why = ""
 	ch.Jobs = ch.Jobs.Put(i.Service, run)
 	return nil
 }
@@ -267,7 +272,10 @@ func (cmd ScheduleJob) apply(ch *change) error {
 		return refuse("%s has no schedule", cmd.Service)
 	}
 	run, _ := ch.Jobs.Get(cmd.Service)
-	run.Service, run.Schedule, run.Timezone, run.Next = cmd.Service, cmd.Schedule, cmd.Timezone, cmd.Next
+	run.Service = cmd.Service
+	run.Schedule = cmd.Schedule
+	run.Timezone = cmd.Timezone
+	run.Next = cmd.Next
 	ch.Jobs = ch.Jobs.Put(cmd.Service, run)
 	return nil
 }
@@ -294,10 +302,12 @@ func (ch jobs) fail(i Instance, reason string) (triesAgain bool) {
 	if !s.Once() || !run.belongs(i, s) || run.State != "" {
 		return s.Once()
 	}
-	run.Service, run.Why = i.Service, reason
+	run.Service = i.Service
+	run.Why = reason
 	run.Failures++
 	if run.Failures >= max(1, s.Job.Attempts) {
-		run.State, run.Ended = JobFailed, ch.now
+		run.State = JobFailed
+		run.Ended = ch.now
 	}
 	ch.Jobs = ch.Jobs.Put(i.Service, run)
 	// A rerun or a scheduled run does not count against the release.

@@ -129,7 +129,8 @@ func (cmd ClaimBackup) apply(ch *change) error {
 	l := ch.ledger(cmd.Service)
 	if was := l.Machines[h.Server]; cmd.Machine != "" && cmd.Machine != was {
 		if was != "" {
-			l.Found, l.Copied = cmp.Or(l.Found, ch.now), h.Name
+			l.Found = cmp.Or(l.Found, ch.now)
+			l.Copied = h.Name
 		}
 		machines := map[string]string{h.Server: cmd.Machine}
 		for other := range ch.Hosts.Values() {
@@ -198,7 +199,8 @@ func (ch *change) forkChain(service, id string) error {
 			ch.event(Event{Kind: EventChainClosed, Service: service, Object: id, Reason: "the target has WAL that this cluster did not write"})
 		}
 		for k := range h.Copies {
-			h.Copies[k].Complete, h.Copies[k].Error = true, ""
+			h.Copies[k].Complete = true
+			h.Copies[k].Error = ""
 		}
 		return nil
 	})
@@ -225,7 +227,10 @@ func (cmd ReconcileBackups) apply(ch *change) error {
 			ids = append(ids, f.ID)
 		}
 		l = l.advance(ch.now, ids...)
-		l.Claimed, l.Found, l.Unknown, l.Copied = nil, time.Time{}, nil, ""
+		l.Claimed = nil
+		l.Found = time.Time{}
+		l.Unknown = nil
+		l.Copied = ""
 		ch.Ledgers = ch.Ledgers.Put(l.Service, l)
 	}
 	return nil

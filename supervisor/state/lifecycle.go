@@ -55,11 +55,13 @@ func (c Cluster) OwnDefinition(i Instance) (own Service, ok bool) {
 		return s, true
 	}
 	if s, found := c.Canary.Spec.Services[i.Service]; found && s.Hash == i.Revision {
-		own, ok = s, true
+		own = s
+		ok = true
 	}
 	for r := range c.Releases.Values() {
 		if s, found := r.Spec.Services[i.Service]; found && s.Hash == i.Revision {
-			own, ok = s, true
+			own = s
+			ok = true
 		}
 	}
 	return own, ok
@@ -95,7 +97,8 @@ func (c Cluster) Working(service string) int {
 func (c Cluster) incompleteInRollout(full bool) string {
 	for _, name := range c.Rollout.Services {
 		scale, _ := c.Scales.Get(name)
-		s, want := c.Spec.Services[name], scale.Wanted()
+		s := c.Spec.Services[name]
+		want := scale.Wanted()
 		if full && s.Autoscale != nil {
 			want = min(want, s.Autoscale.Min)
 		}
@@ -179,7 +182,8 @@ type ReportKill struct {
 // Event returns the event that reports the kill.
 func (cmd ReportKill) Event(c Cluster, i Instance) Event {
 	e := instanceEvent(EventInstanceKilled, i)
-	e.Reason, e.Severity = cmd.Reason, SeverityWarning
+	e.Reason = cmd.Reason
+	e.Severity = SeverityWarning
 	if c.HoldsData(i) {
 		e.Severity = SeverityError
 	}

@@ -27,7 +27,8 @@ type InstanceResized struct {
 // not remove one.
 func OnlyLimits(was, now Service) bool {
 	was, now = was.unbound(), now.unbound()
-	a, b := was.Container.Resources, now.Container.Resources
+	a := was.Container.Resources
+	b := now.Container.Resources
 	was.Container.Resources, now.Container.Resources = Resources{}, Resources{}
 	kept := func(was, now float64) bool { return was == 0 || now != 0 }
 	return kept(a.CPULimit, b.CPULimit) && kept(a.CPUReservation, b.CPUReservation) &&
@@ -70,7 +71,9 @@ func (cmd ResizeInstance) apply(ch *change) error {
 	case ch.Spec.Services[i.Service].Hash != cmd.Revision:
 		return refuse("%s has a newer definition", i.Service)
 	}
-	i.Revision, i.Resizing, i.ResizeError = cmd.Revision, true, ""
+	i.Revision = cmd.Revision
+	i.Resizing = true
+	i.ResizeError = ""
 	ch.Instances = ch.Instances.Put(i.ID, i)
 	return nil
 }
@@ -83,9 +86,11 @@ func (cmd InstanceResized) apply(ch *change) error {
 	case !i.Resizing || i.Revision != cmd.Revision:
 		return refuse("the limits of %s are not being changed to those of %s", i.Name, cmd.Revision)
 	}
-	i.Resizing, i.ResizedAt = false, ch.now
+	i.Resizing = false
+	i.ResizedAt = ch.now
 	if cmd.Problem != "" {
-		i.ResizedAt, i.ResizeError = time.Time{}, cmd.Problem
+		i.ResizedAt = time.Time{}
+		i.ResizeError = cmd.Problem
 	}
 	ch.Instances = ch.Instances.Put(i.ID, i)
 	e := instanceEvent(EventInstanceResized, i)

@@ -133,8 +133,12 @@ func (p PoolStatus) Owns(cluster, name string) bool {
 func isBase36(s string) bool { return strings.Trim(s, "0123456789abcdefghijklmnopqrstuvwxyz") == "" }
 
 func (p *PoolStatus) clearFailures() {
-	p.Failures, p.JoinFailures, p.Error = 0, 0, ""
-	p.FailedAt, p.Retry, p.ErrorSince = time.Time{}, time.Time{}, time.Time{}
+	p.Failures = 0
+	p.JoinFailures = 0
+	p.Error = ""
+	p.FailedAt = time.Time{}
+	p.Retry = time.Time{}
+	p.ErrorSince = time.Time{}
 }
 
 // InPool reports whether a host name belongs to a machine of the host pool.

@@ -21,7 +21,8 @@ const (
 // BudgetAt returns the earliest time from now on at which the budget allows a pool with the given number
 // of machines, which is below its max, to request another.
 func (p PoolStatus) BudgetAt(pool HostPool, machines int, now time.Time) time.Time {
-	at, spares := p.slotAt(pool, machines, now), laterThan(p.Spares, now)
+	at := p.slotAt(pool, machines, now)
+	spares := laterThan(p.Spares, now)
 	if missing := len(spares) - max(minSpares, pool.Max); missing < 0 {
 		return now
 	} else if spares[missing].Before(at) {
@@ -52,7 +53,8 @@ func laterThan(times []time.Time, now time.Time) (later []time.Time) {
 
 // spendSpare uses up a spare request if a new machine exceeds the budget, and reports whether it does.
 func (ch *change) spendSpare() bool {
-	p, pool := &ch.Pool, *ch.Spec.HostPool
+	p := &ch.Pool
+	pool := *ch.Spec.HostPool
 	excess := min(p.slotAt(pool, ch.Machines.Len(), ch.now).Sub(ch.now), pool.Billing)
 	if !ch.Supports(stateformat.Billing) || excess <= 0 {
 		return false

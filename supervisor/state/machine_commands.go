@@ -93,7 +93,9 @@ func (ch *change) machineIn(name string, phase MachinePhase) (Machine, error) {
 
 // advanceMachine starts a phase, and makes the machine's host drain in exactly the draining phase.
 func (ch *change) advanceMachine(m Machine, phase MachinePhase, kind EventKind, reason string) {
-	m.Phase, m.PhaseAt, m.Reason = phase, ch.now, reason
+	m.Phase = phase
+	m.PhaseAt = ch.now
+	m.Reason = reason
 	ch.Machines = ch.Machines.Put(m.Name, m)
 	if h, ok := ch.Hosts.Get(m.Name); ok {
 		h.Draining = phase == MachineDraining
@@ -214,7 +216,8 @@ func (ch *change) resumeMachine(m Machine, reason string) error {
 	case ch.Spec.HostPool == nil:
 		return refuse("machine %s is being deleted because the compose file has no x-supervisor.host_pool", m.Name)
 	}
-	m.Manual, m.Broken = false, false
+	m.Manual = false
+	m.Broken = false
 	ch.advanceMachine(m, MachineJoined, EventMachineResumed, reason)
 	return nil
 }
@@ -310,7 +313,8 @@ func (ch *change) countMachineLoss(m Machine, reason string) {
 	if ch.now.Sub(p.LostAt) > lossMemory {
 		p.Losses = 0
 	}
-	p.Losses, p.LostAt = p.Losses+1, ch.now
+	p.Losses = p.Losses + 1
+	p.LostAt = ch.now
 	if p.Losses >= maxJoinFailures {
 		p.JoinFailures, p.Retry = max(p.JoinFailures, maxJoinFailures), ch.now.Add(joinRetry)
 		ch.countMachineFailure(m, reason)

@@ -89,7 +89,8 @@ type ScheduleMaintenance struct {
 }
 
 func (cmd ScheduleMaintenance) apply(ch *change) error {
-	ch.Maintenance.Schedule, ch.Maintenance.Next = cmd.Schedule, cmd.Next
+	ch.Maintenance.Schedule = cmd.Schedule
+	ch.Maintenance.Next = cmd.Next
 	return nil
 }
 
@@ -154,7 +155,8 @@ func (cmd AdvanceMaintenance) apply(ch *change) error {
 		m.Phase = MaintenanceDraining
 		ch.drainForReboot(h)
 	case m.Phase == MaintenanceDraining && cmd.Boot != "":
-		m.Phase, m.Boot = MaintenanceUpdating, cmd.Boot
+		m.Phase = MaintenanceUpdating
+		m.Boot = cmd.Boot
 	case m.Phase == MaintenanceUpdating:
 		m.Phase = MaintenanceUpdated
 	case m.Phase == MaintenanceUpdated && ch.otherHostIsOut(h.Name):
@@ -204,7 +206,9 @@ func (ch *change) stopMaintenance(reason, by string) {
 		h.Reboot = Reboot{}
 		ch.Hosts = ch.Hosts.Put(h.Name, h)
 	}
-	m.Phase, m.Since, m.Error = "", ch.now, reason
+	m.Phase = ""
+	m.Since = ch.now
+	m.Error = reason
 	ch.event(e)
 }
 

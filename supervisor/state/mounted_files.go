@@ -20,7 +20,8 @@ func (c Cluster) Compatible(spec Spec) Spec {
 	for name, s := range spec.Services {
 		s.SharedMounts = nil
 		if len(s.MountedFiles) > 0 && !c.Supports(stateformat.Names) && s.Autoscale == nil && s.Replicas <= 1 {
-			s.Stateful, s.MountedFiles = true, nil
+			s.Stateful = true
+			s.MountedFiles = nil
 		}
 		spec.Services[name] = s
 	}

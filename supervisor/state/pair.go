@@ -194,7 +194,8 @@ func (c Cluster) PrimaryOf(service string) (Instance, bool) {
 // any one of them. Otherwise nothing could release a primary from a standby that has died.
 func (c Cluster) SurvivesHostLoss() bool {
 	const maxVoters = 5
-	hosts, lost := c.PermanentHosts(), 0
+	hosts := c.PermanentHosts()
+	lost := 0
 	for _, h := range hosts {
 		if h.IsLost() {
 			lost++
@@ -249,14 +250,17 @@ func (ch *change) leaveSync(p *Pair, severity Severity, why string) {
 	if p.Sync == SyncOn {
 		ch.event(p.event(EventStandbyLeft, severity, why))
 	}
-	p.Sync, p.Fenced = SyncOff, ""
+	p.Sync = SyncOff
+	p.Fenced = ""
 }
 
 func (ch *change) abandonSwitch(p *Pair, why string) {
 	if p.Switch.Phase == "" {
 		return
 	}
-	p.Switch.Phase, p.Switch.Since, p.Switch.Error = "", ch.now, why
+	p.Switch.Phase = ""
+	p.Switch.Since = ch.now
+	p.Switch.Error = why
 	ch.event(p.event(EventSwitchFailed, SeverityWarning, why))
 }
 
@@ -270,7 +274,9 @@ func (ch *change) dropStandby(p *Pair, why string) {
 	if i, exists := ch.StandbyOf(p.Service); exists {
 		ch.Instances = ch.Instances.Delete(i.ID)
 	}
-	p.Standby, p.Sync, p.Fenced = Standby{}, SyncOff, ""
+	p.Standby = Standby{}
+	p.Sync = SyncOff
+	p.Fenced = ""
 }
 
 func (ch *change) assignStandby(p *Pair, host string) {
@@ -289,10 +295,16 @@ func (ch *change) takeOver(p *Pair) {
 	}
 	ch.interruptArchive(p.Service, false)
 	ch.failRestore(*p, "the standby on "+p.Standby.Host+" has taken over")
-	p.Primary, p.Sync, p.Fenced = p.Standby.Host, SyncOff, ""
+	p.Primary = p.Standby.Host
+	p.Sync = SyncOff
+	p.Fenced = ""
 	// Earlier failures of the standby say nothing about its promotion.
-	p.Error, p.Failures, p.Retry, p.Standby.Unfit = "", 0, time.Time{}, ""
-	p.Switch.Phase, p.Switch.Since = SwitchPromoting, ch.now
+	p.Error = ""
+	p.Failures = 0
+	p.Retry = time.Time{}
+	p.Standby.Unfit = ""
+	p.Switch.Phase = SwitchPromoting
+	p.Switch.Since = ch.now
 	ch.Failures = ch.Failures.Delete(p.Service)
 	ch.Homes = ch.Homes.Put(p.Service, Home{Service: p.Service, Host: p.Primary})
 	ch.moveStorage(p.Service, p.Primary, false)
@@ -314,7 +326,8 @@ func (ch *change) failOver(p *Pair, by, why string) {
 	e := p.event(EventFailover, SeverityWarning, why)
 	e.By = by
 	if !p.CanFailOver(ch.Cluster) {
-		p.Lineage, e.Detail = fmt.Sprint(ch.index), "forced"
+		p.Lineage = fmt.Sprint(ch.index)
+		e.Detail = "forced"
 		ch.interruptArchive(p.Service, true)
 	}
 	ch.event(e)
@@ -331,7 +344,9 @@ func (ch *change) failStandby(i Instance, reason string) {
 	p.Error, p.Retry, p.Standby.Streaming = i.Name+" failed: "+reason, ch.now.Add(Backoff(p.Failures)), false
 	ch.putPair(p)
 	e := instanceEvent(EventInstanceFailed, i)
-	e.Reason, e.Role, e.Severity = reason, i.Role, SeverityWarning
+	e.Reason = reason
+	e.Role = i.Role
+	e.Severity = SeverityWarning
 	ch.event(e)
 }
 
@@ -396,7 +411,8 @@ func (ch *change) followSpec(p *Pair) {
 		ch.dropStandby(p, "the compose file no longer requests it")
 	case p.Origin.Source != "" && spec.DirectorySource(p.Service, p.Origin.Directory) != p.Origin.Source:
 		ch.dropStandby(p, "the service has other storage")
-		p.Origin, p.Lineage = PairOrigin{}, fmt.Sprint(ch.index)
+		p.Origin = PairOrigin{}
+		p.Lineage = fmt.Sprint(ch.index)
 	}
 }
 

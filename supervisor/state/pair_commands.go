@@ -278,9 +278,11 @@ func (cmd AdvancePair) report(p *Pair) (applied bool) {
 		p.Standby.Unfit = cmd.Reason
 	case cmd.Step == StepReport && p.Standby.Stage == StandbyBuilt:
 		if cmd.Streaming && !p.Standby.Streaming {
-			p.Error, p.Failures = "", 0
+			p.Error = ""
+			p.Failures = 0
 		}
-		p.Standby.Streaming, p.Standby.Lag = cmd.Streaming, cmd.Lag
+		p.Standby.Streaming = cmd.Streaming
+		p.Standby.Lag = cmd.Lag
 	default:
 		return false
 	}
@@ -301,16 +303,20 @@ func (cmd AdvancePair) replicate(ch *change, p *Pair) (applied bool) {
 	case cmd.Step == StepLimits && verified:
 		p.Limits = cmd.Limits
 	case cmd.Step == StepOffer && stage == StandbyAssigned && verified:
-		p.Origin, p.Standby.Stage = cmd.Origin, StandbyOffered
+		p.Origin = cmd.Origin
+		p.Standby.Stage = StandbyOffered
 	case cmd.Step == StepBuilt && stage == StandbyOffered:
-		p.Standby.Stage, p.Error = StandbyBuilt, ""
+		p.Standby.Stage = StandbyBuilt
+		p.Error = ""
 	case cmd.Step == StepJoin && stage == StandbyBuilt && p.Sync == SyncOff && verified:
 		p.Sync, p.Joined = SyncJoining, p.Version
 	case cmd.Step == StepSynced && p.Sync != SyncOff && verified:
 		if p.Sync == SyncJoining {
 			ch.event(p.event(EventStandbyReady, SeverityInfo, ""))
 		}
-		p.Sync, p.Fenced, p.Error = SyncOn, primary.ID, ""
+		p.Sync = SyncOn
+		p.Fenced = primary.ID
+		p.Error = ""
 	case cmd.Step == StepLeave && p.Sync != SyncOff:
 		ch.leaveSync(p, SeverityWarning, cmd.Reason)
 		p.Error = cmd.Reason
@@ -339,7 +345,10 @@ func (cmd AdvancePair) changePrimary(ch *change, p *Pair) (applied bool) {
 			ch.abandonSwitch(p, why)
 			break
 		}
-		p.Switch.Phase, p.Switch.Position, p.Switch.Since, p.Switch.Stopped = SwitchStopping, cmd.Position, ch.now, ch.now
+		p.Switch.Phase = SwitchStopping
+		p.Switch.Position = cmd.Position
+		p.Switch.Since = ch.now
+		p.Switch.Stopped = ch.now
 		ch.drain(primary, "the primary is being switched to "+p.Switch.To)
 	case cmd.Step == StepHandOver && phase == SwitchStopping && !exists && cmd.Position >= max(1, p.Switch.Position):
 		p.Switch.Checkpoint = cmd.Position
@@ -357,12 +366,17 @@ func (cmd AdvancePair) changePrimary(ch *change, p *Pair) (applied bool) {
 // promoted turns the standby's instance into the primary. After a clean shutdown, the old
 // primary becomes the standby.
 func (ch *change) promoted(p *Pair, i Instance) {
-	i.Role, i.Reason = RoleServing, "it was promoted"
+	i.Role = RoleServing
+	i.Reason = "it was promoted"
 	ch.Instances = ch.Instances.Put(i.ID, i)
 	s := p.Switch
 	ch.event(Event{Kind: EventPrimarySwitched, Service: p.Service, Instance: i.Name, Host: s.To, From: s.From, By: s.By, Duration: ch.now.Sub(s.Stopped)})
-	p.Switch.Phase, p.Switch.Since = "", ch.now
-	p.Standby, p.Error, p.Failures, p.Retry = Standby{}, "", 0, time.Time{}
+	p.Switch.Phase = ""
+	p.Switch.Since = ch.now
+	p.Standby = Standby{}
+	p.Error = ""
+	p.Failures = 0
+	p.Retry = time.Time{}
 	if s.Checkpoint != 0 {
 		ch.assignStandby(p, s.From)
 		p.Standby.Checkpoint = s.Checkpoint

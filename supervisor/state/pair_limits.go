@@ -85,7 +85,8 @@ func (l ServerLimits) AddTo(argv []string) []string {
 // started with lower ones. Its failures so far say nothing about its data.
 func (ch *change) restartStandby(p *Pair, needed ServerLimits) {
 	p.Limits = p.Limits.Max(needed)
-	p.Failures, p.Retry = 0, ch.now
+	p.Failures = 0
+	p.Retry = ch.now
 	if i, _ := ch.StandbyOf(p.Service); i.Active() {
 		ch.drain(i, "it needs the primary's value of a limit such as max_connections")
 	}

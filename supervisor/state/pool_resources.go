@@ -26,7 +26,8 @@ func (c Cluster) ResourcesOn(host string, spec Spec) Spec {
 		}
 		return false
 	}
-	networks, volumes := maps.Clone(spec.Networks), maps.Clone(spec.Volumes)
+	networks := maps.Clone(spec.Networks)
+	volumes := maps.Clone(spec.Volumes)
 	maps.DeleteFunc(networks, func(_ string, n Network) bool {
 		return (n.External || (n.Driver != "" && n.Driver != "bridge")) && !needed(func(part Container, owner Service) bool {
 			return slices.ContainsFunc(part.Networks, func(a Attachment) bool { return a.Network == n.Name }) &&
@@ -39,6 +40,7 @@ func (c Cluster) ResourcesOn(host string, spec Spec) Spec {
 			return at >= 0 && (owner.Global || spec.isNetworkVolume(part.Mounts[at]))
 		})
 	})
-	spec.Networks, spec.Volumes = networks, volumes
+	spec.Networks = networks
+	spec.Volumes = volumes
 	return spec
 }

@@ -113,16 +113,27 @@ func (c *Cluster) switchTo(project string) {
 	if main != nil {
 		if c.Spec.Revision > 0 {
 			p, _ := c.Projects.Get(main.name)
-			p.Name, p.Spec, p.Releases, p.Rollout = main.name, c.Spec, c.Releases, c.Rollout
+			p.Name = main.name
+			p.Spec = c.Spec
+			p.Releases = c.Releases
+			p.Rollout = c.Rollout
 			c.Projects = c.Projects.Put(p.Name, p)
 		}
 		c.view = nil
-		c.Spec, c.Releases, c.Rollout, c.Canary, c.Rebuild = main.spec, main.releases, main.rollout, main.canary, main.rebuild
+		c.Spec = main.spec
+		c.Releases = main.releases
+		c.Rollout = main.rollout
+		c.Canary = main.canary
+		c.Rebuild = main.rebuild
 	}
 	if project != "" {
 		p, _ := c.Projects.Get(project)
 		c.view = &projectView{project, c.Spec, c.Releases, c.Rollout, c.Canary, c.Rebuild}
-		c.Spec, c.Releases, c.Rollout, c.Canary, c.Rebuild = p.Spec, p.Releases, p.Rollout, Canary{}, Rebuild{}
+		c.Spec = p.Spec
+		c.Releases = p.Releases
+		c.Rollout = p.Rollout
+		c.Canary = Canary{}
+		c.Rebuild = Rebuild{}
 	}
 }
 

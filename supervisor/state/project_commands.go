@@ -135,7 +135,8 @@ func (ch *change) deployProject(cmd SetSpec) error {
 		return err
 	}
 	if p.Created.IsZero() || p.Removed() {
-		p.Created, p.Removal = ch.now, ProjectRemoval{}
+		p.Created = ch.now
+		p.Removal = ProjectRemoval{}
 	}
 	if p.IsPreview() {
 		p.Expires = ch.now.Add(p.Expire)

@@ -25,7 +25,8 @@ func (c Cluster) CheckIsolation(next Spec) error {
 	if err := checkBackupNames(next); err != nil && c.view != nil {
 		return err
 	}
-	wanted, displaces := claimsOf(next), c.displacesPreviews()
+	wanted := claimsOf(next)
+	displaces := c.displacesPreviews()
 	wanted.sparesSideDirs = c.Supports(stateformat.Maintenance)
 	own, _ := c.Projects.Get(c.Scope())
 	strict := own.IsPreview() && c.Supports(stateformat.Maintenance)
@@ -244,7 +245,8 @@ func (c *claims) conflict(b claims, strict bool) string {
 func (p Port) collides(other Port) bool {
 	anywhere := func(ip string) bool { return ip == "" || ip == "0.0.0.0" || ip == "::" }
 	sameAddress := p.HostIP == other.HostIP || anywhere(p.HostIP) || anywhere(other.HostIP)
-	a, b := p.first(), other.first()
+	a := p.first()
+	b := other.first()
 	return sameAddress && p.Protocol == other.Protocol && a < b+other.Count() && b < a+p.Count()
 }
 

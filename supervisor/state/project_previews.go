@@ -53,7 +53,8 @@ func (c Cluster) withDeclaration(p Project, exists bool) (Project, error) {
 	switch {
 	case d == nil:
 	case !exists:
-		p.Expire, p.Idle = d.Expire, d.Idle
+		p.Expire = d.Expire
+		p.Idle = d.Idle
 	case !p.IsPreview() && !p.Removing():
 		// Converting the project would delete its data at the expiry.
 		return p, fmt.Errorf("project %s is permanent, but x-supervisor.previews.names has %s; change that key, or delete the project "+
@@ -74,7 +75,8 @@ func (c Cluster) PreviewsInTheWay(next Spec) map[string]string {
 	if c.Projects.Len() == 0 || !c.displacesPreviews() {
 		return nil
 	}
-	wanted, found := claimsOf(next), map[string]string{}
+	wanted := claimsOf(next)
+	found := map[string]string{}
 	wanted.sparesSideDirs = true
 	// Two projects can use the host's network, so production loses nothing to a preview that does.
 	wanted.fixed = slices.DeleteFunc(wanted.fixed, func(f fixedClaim) bool { return f.description == hostNetworkClaim })
@@ -94,7 +96,8 @@ func (c Cluster) PreviewsInTheWay(next Spec) map[string]string {
 func (ch *change) followClaims(cmd Command) {
 	project := ""
 	if scoped, ok := cmd.(InProject); ok {
-		project, cmd = scoped.Project, scoped.Command
+		project = scoped.Project
+		cmd = scoped.Command
 	}
 	var blocking map[string]string
 	switch cmd.(type) {

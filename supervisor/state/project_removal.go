@@ -201,7 +201,9 @@ func (ch *change) recordLeftover(p Project, host string) {
 
 func (ch *change) finishRemoval(p Project) {
 	releases := p.Releases
-	p.Releases, p.Removal.Confirmed, p.Removal.Done = Table[Release]{}, nil, true
+	p.Releases = Table[Release]{}
+	p.Removal.Confirmed = nil
+	p.Removal.Done = true
 	ch.Projects = ch.Projects.Put(p.Name, p)
 	// Not all data has records, for example that of global services. Without the project, nothing
 	// could delete that data, except for the expiry of a preview with the same name.

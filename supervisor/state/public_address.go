@@ -137,7 +137,8 @@ func (cmd PlanPublication) apply(ch *change) error {
 	} else if len(a.Exec) > 0 && !slices.Equal(p.Hosts, cmd.Hosts) {
 		p.Confirmed = nil
 	}
-	p.Hosts, p.Owned = slices.Clone(cmd.Hosts), slices.Clone(cmd.Owned)
+	p.Hosts = slices.Clone(cmd.Hosts)
+	p.Owned = slices.Clone(cmd.Owned)
 	return nil
 }
 
@@ -159,7 +160,9 @@ func (cmd FinishPublication) apply(ch *change) error {
 			p.ConfirmedAt = ch.now
 		}
 	}
-	p.Confirmed, p.Error, p.ErrorSince = slices.Clone(cmd.Hosts), "", time.Time{}
+	p.Confirmed = slices.Clone(cmd.Hosts)
+	p.Error = ""
+	p.ErrorSince = time.Time{}
 	p.Owned = slices.DeleteFunc(slices.Clone(p.Owned), func(ip netip.Addr) bool { return slices.Contains(cmd.Released, ip) })
 	return nil
 }

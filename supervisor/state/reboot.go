@@ -85,7 +85,8 @@ func (cmd ReportBoot) apply(ch *change) error {
 	}
 	m := &ch.Maintenance
 	if m.Phase == MaintenanceRebooting && m.Host() == h.Name && m.Boot != cmd.Boot {
-		m.Phase, m.Since = MaintenanceChecking, ch.now
+		m.Phase = MaintenanceChecking
+		m.Since = ch.now
 	}
 	works := cmd.Works && !m.Holds(h.Name)
 	if h.Reboot.InProgress() && (h.Reboot.Boot != cmd.Boot || works) {

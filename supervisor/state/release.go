@@ -155,7 +155,8 @@ func ReleaseKey(revision uint64) string { return eventKey(revision) }
 // the spec changes any running service or any site.
 func (ch *change) beginRelease(old Spec, r Release) {
 	before := ch.Rollout
-	good, compare := old.Revision, old
+	good := old.Revision
+	compare := old
 	if p, _ := ch.Projects.Get(ch.Scope()); p.Removed() {
 		// The empty revision of a removal is not a rollback target.
 		good = 0
@@ -169,7 +170,10 @@ func (ch *change) beginRelease(old Spec, r Release) {
 		// The previous revision has no release record yet.
 		ch.keep(Release{Revision: old.Revision, At: ch.now, By: "an earlier version", Spec: old, State: ReleaseHealthy, Ended: ch.now})
 	}
-	r.Revision, r.At, r.Spec, r.State = ch.Spec.Revision, ch.now, ch.Spec, ReleaseRolling
+	r.Revision = ch.Spec.Revision
+	r.At = ch.now
+	r.Spec = ch.Spec
+	r.State = ReleaseRolling
 	r.Change = difference(old, ch.Spec).String()
 	ch.Rollout = Rollout{Revision: r.Revision, Began: ch.now, Good: good, Ran: before.Ran}
 	if ch.Supports(stateformat.DataFacts) {
@@ -203,7 +207,9 @@ func (ch *change) beginRelease(old Spec, r Release) {
 	ch.forgetProgress(ch.Rollout.Services...)
 	ch.awaitSites(old, before.Routes != 0)
 	if len(ch.Rollout.Services) == 0 && ch.Rollout.Routes == 0 && !r.WithData {
-		r.State, r.Ended, ch.Rollout = ReleaseHealthy, ch.now, Rollout{}
+		r.State = ReleaseHealthy
+		r.Ended = ch.now
+		ch.Rollout = Rollout{}
 	}
 	ch.keep(r)
 }
@@ -290,7 +296,9 @@ func (ch *change) end(s ReleaseState, why string) {
 	if !ok || (r.State != ReleaseRolling && r.State != ReleasePaused) {
 		return
 	}
-	r.State, r.Why, r.Ended = s, why, ch.now
+	r.State = s
+	r.Why = why
+	r.Ended = ch.now
 	ch.Releases = ch.Releases.Put(ReleaseKey(r.Revision), r)
 }
 
@@ -375,7 +383,8 @@ func (cmd PauseRollout) apply(ch *change) error {
 
 func (ch *change) pause(why string) {
 	ch.forgetAbandonment()
-	ch.Rollout.Paused, ch.Rollout.Stalled = true, false
+	ch.Rollout.Paused = true
+	ch.Rollout.Stalled = false
 	ch.end(ReleasePaused, why)
 	ch.event(Event{Kind: EventReleasePaused, Revision: ch.Rollout.Revision, Reason: why})
 }
@@ -433,7 +442,8 @@ func (ch *change) countAgainstRelease(i Instance, cmd Fail) {
 		failed = map[string]int{}
 	}
 	failed[i.Service]++
-	ch.Rollout.Failed, ch.Rollout.Last = failed, fmt.Sprintf("%s on %s failed: %s", i.Name, i.Host, cmd.Reason)
+	ch.Rollout.Failed = failed
+	ch.Rollout.Last = fmt.Sprintf("%s on %s failed: %s", i.Name, i.Host, cmd.Reason)
 }
 
 // Difference lists the services that differ between two specs.
@@ -453,7 +463,8 @@ func difference(old, now Spec) Difference {
 	d := Difference{TextOnly: old.Hash == now.Hash}
 	if old.Inputs != nil || now.Inputs != nil {
 		change := ChangedInputs(old, now)
-		d.Variables, d.Files = change.Variables, change.Files
+		d.Variables = change.Variables
+		d.Files = change.Files
 	}
 	for _, name := range slices.Sorted(maps.Keys(now.Services)) {
 		before, was := old.Services[name]

@@ -120,7 +120,9 @@ func (ch *change) endReleaseRestore(t Task, failure string) {
 	}
 	slices.Sort(ro.Services)
 	// The replaced data may have caused the failures so far.
-	ro.Failed, ro.Last, ro.Resumed = nil, "", ch.now
+	ro.Failed = nil
+	ro.Last = ""
+	ro.Resumed = ch.now
 	for _, name := range ro.Services {
 		ch.Failures = ch.Failures.Delete(name)
 		jobs{ch}.retry(name)

@@ -162,7 +162,9 @@ func (ch *change) endRelocation(t Task, cmd FinishTask) (failed string) {
 	e := t.relocationEvent(EventDataMoved)
 	e.Detail, e.Duration = cmd.Detail, ch.now.Sub(t.Began)
 	if failed != "" {
-		e.Kind, e.Reason, e.Detail = EventDataStays, failed, ""
+		e.Kind = EventDataStays
+		e.Reason = failed
+		e.Detail = ""
 		ch.event(e)
 		return failed
 	}

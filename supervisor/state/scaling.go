@@ -107,7 +107,8 @@ func (cmd Unpark) apply(ch *change) error {
 	case h.Draining:
 		return refuse("host %s is being drained", h.Name)
 	}
-	i.Role, i.UnparkedAt = RoleServing, ch.now
+	i.Role = RoleServing
+	i.UnparkedAt = ch.now
 	ch.enter(i, Starting, cmd.Why)
 	ch.event(instanceEvent(EventInstanceUnparked, i))
 	return nil
@@ -177,7 +178,8 @@ func (m OwnMetric) Equal(o OwnMetric) bool {
 func Rescaled(before, after Spec) []string {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(after.Services)) {
-		was, now := before.Services[name], after.Services[name]
+		was := before.Services[name]
+		now := after.Services[name]
 		if was.Autoscale == nil || now.Autoscale == nil {
 			continue
 		}
@@ -192,7 +194,8 @@ func Rescaled(before, after Spec) []string {
 // Over returns the ratios of r's limits to those of other. A ratio is 1 if
 // either limit is unset.
 func (r Resources) Over(other Resources) (cpu, memory float64) {
-	cpu, memory = 1, 1
+	cpu = 1
+	memory = 1
 	if r.CPULimit > 0 && other.CPULimit > 0 {
 		cpu = r.CPULimit / other.CPULimit
 	}

@@ -167,7 +167,10 @@ func (c Cluster) WriteSealed(w io.Writer, cipher Cipher) (int64, error) {
 	}
 	all := sealedSpecs{Specs: map[string]Spec{}, Contents: map[string][]byte{}}
 	c = c.mapSpecs(func(key string, s Spec) Spec {
-		all.Specs[key] = s.mapFiles(func(f *InputFile) { all.Contents[f.ID], f.Data = f.Data, nil })
+		all.Specs[key] = s.mapFiles(func(f *InputFile) {
+			all.Contents[f.ID] = f.Data
+			f.Data = nil
+		})
 		return Spec{}
 	})
 	plain, err := json.Marshal(all)

@@ -120,7 +120,8 @@ func (s Spec) StatusSite(address string) (site lbconfig.Site, ok bool) {
 	}
 	in := lbconfig.Ingress{Hosts: []string{p.Host}, Port: 80, TLS: p.TLS}
 	if p.Path != "" {
-		in.TLS, in.Part = "", lbconfig.Part{Paths: []string{p.Path}, StripPrefix: true}
+		in.TLS = ""
+		in.Part = lbconfig.Part{Paths: []string{p.Path}, StripPrefix: true}
 		if whole, found := s.siteOf(p.Host); found {
 			in.Hosts = whole.Hosts
 		}

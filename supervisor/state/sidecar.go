@@ -121,7 +121,8 @@ func (ch *change) followOwners(cmd Command) {
 		}
 		owner, _ := ch.Scales.Get(s.SidecarOf())
 		if scale, known := ch.Scales.Get(name); known && (scale.Desired != owner.Wanted() || scale.Hold != nil) {
-			scale.Desired, scale.Hold = owner.Wanted(), nil
+			scale.Desired = owner.Wanted()
+			scale.Hold = nil
 			ch.Scales = ch.Scales.Put(name, scale)
 		}
 	}

@@ -56,7 +56,9 @@ func (c Cluster) MayReuse(i Instance) bool {
 	if i.Revision != s.Hash || !s.Eligible(h) || c.Updating(s.Name) || vacated || len(c.Spec.Sidecars(s.Name)) > 0 {
 		return false
 	}
-	active, ready, most := 0, map[string]int{}, 0
+	active := 0
+	ready := map[string]int{}
+	most := 0
 	for other := range c.Replicas(s.Name) {
 		if other.Active() {
 			active++

@@ -52,7 +52,9 @@ func (ch *change) scaleForHeld(service string, held int) {
 	}
 	scale, _ := ch.Scales.Get(service)
 	ch.event(Event{Kind: EventScaledOut, Service: service, Was: scale.Desired, Count: count, Reason: fmt.Sprintf("%d requests wait for it to wake", held)})
-	scale.Desired, scale.Decision, scale.LastOut = count, autoscale.Decision{}, ch.now
+	scale.Desired = count
+	scale.Decision = autoscale.Decision{}
+	scale.LastOut = ch.now
 	ch.Scales = ch.Scales.Put(service, scale)
 }
 

@@ -37,7 +37,8 @@ func (cmd SleepService) apply(ch *change) error {
 	if cmd.Project {
 		p, _ := ch.Projects.Get(ch.Scope())
 		names, idle, obstacle = slices.Sorted(maps.Keys(ch.Spec.Services)), p.Idle, ch.KeepsProjectAwake()
-		event.Kind, event.Service = EventProjectAsleep, ""
+		event.Kind = EventProjectAsleep
+		event.Service = ""
 	}
 	if obstacle != "" {
 		return refuse("%s is kept awake by %s", cmd.Service, obstacle)
@@ -50,7 +51,8 @@ func (cmd SleepService) apply(ch *change) error {
 }
 
 func (ch *change) fallAsleep(names []string, idle time.Duration, cmd SleepService) error {
-	scales, changed := ch.Scales, false
+	scales := ch.Scales
+	changed := false
 	for _, name := range names {
 		s := ch.Spec.Services[name]
 		scale, _ := scales.Get(name)
@@ -62,8 +64,10 @@ func (ch *change) fallAsleep(names []string, idle time.Duration, cmd SleepServic
 			continue
 		}
 		failed := !scale.Asleep && ch.Working(name) == 0
-		scale.Asleep, scale.Sleep = true, Sleep{Since: ch.now, Why: cmd.Why, Project: cmd.Project, Failed: failed}
-		scales, changed = scales.Put(name, scale), true
+		scale.Asleep = true
+		scale.Sleep = Sleep{Since: ch.now, Why: cmd.Why, Project: cmd.Project, Failed: failed}
+		scales = scales.Put(name, scale)
+		changed = true
 	}
 	if !changed {
 		return refuse("%s is not running", cmd.Service)
@@ -108,7 +112,8 @@ func (ch *change) wakeProject(why string) {
 }
 
 func (ch *change) markAwake(scale Scale, why string) {
-	scale.Asleep, scale.Sleep = false, Sleep{Since: ch.now, Why: why, Waking: true, Needed: ch.now}
+	scale.Asleep = false
+	scale.Sleep = Sleep{Since: ch.now, Why: why, Waking: true, Needed: ch.now}
 	ch.Scales = ch.Scales.Put(scale.Service, scale)
 }
 

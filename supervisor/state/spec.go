@@ -217,7 +217,8 @@ type Constraint struct {
 
 // String returns the constraint in compose syntax.
 func (k Constraint) String() string {
-	key, op := "node.hostname", "=="
+	key := "node.hostname"
+	op := "=="
 	if k.Label != "" {
 		key = "node.labels." + k.Label
 	}
@@ -369,12 +370,14 @@ func (s Service) Pin() Pin {
 func (s Spec) Pinned(pins map[string]Pin) Spec {
 	s.Services = maps.Clone(s.Services)
 	for _, name := range slices.Sorted(maps.Keys(s.Services)) {
-		service, pin := s.Services[name], pins[name]
+		service := s.Services[name]
+		pin := pins[name]
 		if pin.Image == "" || pin.Image == service.Container.Image {
 			continue
 		}
 		service.Container.Named = service.Container.Image
-		service.Container.Image, service.Container.Digest = pin.Image, pin.Digest
+		service.Container.Image = pin.Image
+		service.Container.Digest = pin.Digest
 		service.Hash = mix(service.Hash, pin.Image)
 		s.Hash = mix(s.Hash, service.Hash)
 		s.Services[name] = service

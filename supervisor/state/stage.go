@@ -146,7 +146,8 @@ func (cmd ResumeRollout) apply(ch *change) error {
 	case ch.Canary.Active():
 		return refuse("a canary is running: promote or abort it first")
 	}
-	ch.Rollout.Failed, ch.Rollout.Last = nil, ""
+	ch.Rollout.Failed = nil
+	ch.Rollout.Last = ""
 	for _, name := range ch.Rollout.Services {
 		ch.Failures = ch.Failures.Delete(name)
 		jobs{ch}.retry(name)
@@ -162,7 +163,9 @@ func (cmd ResumeRollout) apply(ch *change) error {
 func (ch *change) reopenRelease(by string) {
 	ch.Rollout.Paused, ch.Rollout.Stalled, ch.Rollout.Resumed = false, false, ch.now
 	if r, ok := ch.Releases.Get(ReleaseKey(ch.Rollout.Revision)); ok {
-		r.State, r.Why, r.Ended = ReleaseRolling, "", time.Time{}
+		r.State = ReleaseRolling
+		r.Why = ""
+		r.Ended = time.Time{}
 		ch.Releases = ch.Releases.Put(ReleaseKey(r.Revision), r)
 	}
 	ch.event(Event{Kind: EventReleaseResumed, Revision: ch.Rollout.Revision, By: by})

@@ -89,7 +89,8 @@ func (cmd StopService) apply(ch *change) error {
 	ch.endRestart(cmd.Service, RestartSuperseded, cmd.By+" has stopped the service")
 	scale, _ = ch.Scales.Get(cmd.Service)
 	scale.Rest = &Rest{By: cmd.By, Since: ch.now}
-	scale.Asleep, scale.Sleep = false, Sleep{}
+	scale.Asleep = false
+	scale.Sleep = Sleep{}
 	ch.Scales = ch.Scales.Put(cmd.Service, scale)
 	ch.event(Event{Kind: EventServiceStopped, Service: cmd.Service, By: cmd.By})
 	return nil
@@ -188,7 +189,9 @@ func (ch *change) endRestart(service string, as RestartState, why string) {
 		}
 	}
 	r := *scale.Restart
-	r.State, r.Why, r.Ended = as, why, ch.now
+	r.State = as
+	r.Why = why
+	r.Ended = ch.now
 	scale.Restart = &r
 	ch.Scales = ch.Scales.Put(service, scale)
 	if !ch.Rollout.Of(service) {

@@ -28,7 +28,8 @@ func (s Spec) groupOf(def Service) []string {
 	for n := 0; n < len(members); n++ {
 		for name, other := range s.Services {
 			if !slices.Contains(group, name) && s.ShareStorage(members[n], other) {
-				group, members = append(group, name), append(members, other)
+				group = append(group, name)
+				members = append(members, other)
 			}
 		}
 	}

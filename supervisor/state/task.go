@@ -249,7 +249,8 @@ func (cmd BeginTask) apply(ch *change) error {
 			}
 			line.Next = cmd.Next
 		}
-		t.Backup, line.Wanted = BackupID(cmd.Service, ch.now, ch.index), ""
+		t.Backup = BackupID(cmd.Service, ch.now, ch.index)
+		line.Wanted = ""
 	case TaskDrill, TaskRestore:
 		if err := cmd.checkSource(ch); err != nil {
 			return err

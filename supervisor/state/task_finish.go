@@ -71,7 +71,11 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 		return line
 	}
 	r := *cmd.Record
-	r.ID, r.Service, r.Host, r.By, r.Before = t.Backup, t.Service, t.Host, t.By, t.Before
+	r.ID = t.Backup
+	r.Service = t.Service
+	r.Host = t.Host
+	r.By = t.By
+	r.Before = t.Before
 	r.Data = ch.backupData(t)
 	ch.addReleaseBackup(t)
 	if active := ch.Spec.Backup.Store(); r.Store != "" && r.Store != active {
@@ -79,12 +83,16 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 	}
 	ch.recordBackup(r)
 	ch.followBackup(r)
-	line.Backup, line.LastSuccess = Streak{}, ch.now
+	line.Backup = Streak{}
+	line.LastSuccess = ch.now
 	e := t.event(EventBackupDone)
 	if len(r.Missing) > 0 {
 		e.Kind = EventBackupPartial
 	}
-	e.Duration, e.Bytes, e.Rows, e.Missing = ch.now.Sub(t.Began), r.Size, r.Rows, r.Missing
+	e.Duration = ch.now.Sub(t.Began)
+	e.Bytes = r.Size
+	e.Rows = r.Rows
+	e.Missing = r.Missing
 	if IsStorageEngine(r.Engine) {
 		e.Detail = r.Engine
 	}
@@ -99,12 +107,16 @@ func (cmd FinishTask) drill(ch *change, t Task, line BackupLine) BackupLine {
 	}
 	r, ok := ch.Backups.Get(BackupKey(t.Service, t.Backup))
 	e := t.event(EventDrillFailed)
-	e.Reason, e.Damaged = cmd.Error, cmd.Damaged
+	e.Reason = cmd.Error
+	e.Damaged = cmd.Damaged
 	switch {
 	case cmd.Error == "":
 		line.Drill = Streak{}
-		r.Verified, r.Damaged, r.DrillSeconds = ch.now, "", cmd.Seconds
-		e.Kind, e.Detail = EventDrillPassed, cmd.Detail
+		r.Verified = ch.now
+		r.Damaged = ""
+		r.DrillSeconds = cmd.Seconds
+		e.Kind = EventDrillPassed
+		e.Detail = cmd.Detail
 	case cmd.Damaged:
 		line.Drill = line.Drill.failed(ch.now, cmd.Error)
 		r.Damaged = cmd.Error
@@ -119,7 +131,9 @@ func (cmd FinishTask) drill(ch *change, t Task, line BackupLine) BackupLine {
 	for _, target := range slices.Sorted(maps.Keys(cmd.Bad)) {
 		r = r.without(target, cmd.Bad[target])
 		bad := t.event(EventDrillFailed)
-		bad.Target, bad.Damaged, bad.Reason = target, true, cmd.Bad[target]
+		bad.Target = target
+		bad.Damaged = true
+		bad.Reason = cmd.Bad[target]
 		ch.event(bad)
 	}
 	ch.Backups = ch.Backups.Put(BackupKey(t.Service, t.Backup), r)
@@ -137,7 +151,8 @@ func (cmd FinishTask) restore(ch *change, t Task) {
 		ch.endSwap(t)
 		ch.recordRestore(t)
 	}
-	e.Reason, e.Detail = cmd.Error, cmd.Detail
+	e.Reason = cmd.Error
+	e.Detail = cmd.Detail
 	ch.event(e)
 }
 

@@ -81,7 +81,8 @@ func outermost(mounts []Mount) (all []Mount) {
 // CopyOf returns the volume or directory on the destination into which a move copies storage.
 func (t Task) CopyOf(m Mount) Mount {
 	if slices.Contains(t.Transfer.Joined, m) {
-		m.Source, m.MustExist = m.Source+"_from_"+t.Source, false
+		m.Source = m.Source + "_from_" + t.Source
+		m.MustExist = false
 	}
 	return m
 }
@@ -153,7 +154,8 @@ func (c Cluster) transferObstacle(t Task) string {
 	if s, missing := c.MissingStorage(t); missing {
 		return fmt.Sprintf("%s of %s is missing on %s", s.Mount().Place(), s.Service, s.Host)
 	}
-	now, was := c.TransferOf(t.Service, t.Host), t.Transfer
+	now := c.TransferOf(t.Service, t.Host)
+	was := t.Transfer
 	same := slices.Equal(now.With, was.With) && slices.Equal(now.Storage, was.Storage) && slices.Equal(now.Joined, was.Joined)
 	// A move that started before all hosts supported the format has no transfer.
 	if !same && len(was.Storage) > 0 {

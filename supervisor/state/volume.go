@@ -207,7 +207,8 @@ func (c Cluster) storageIn(i Instance, mounts []Mount) (all []Storage) {
 	if home, has := c.Homes.Get(i.Service); has && s.HasHome() && home.Host != i.Host {
 		return nil
 	}
-	file, data := s.unbound(), c.Spec.DataOf(s.Name)
+	file := s.unbound()
+	data := c.Spec.DataOf(s.Name)
 	for _, m := range mounts {
 		found := Storage{Project: c.Spec.Project, Service: s.Name, Host: i.Host, Type: m.Type, Source: m.Source, Target: path.Clean(m.Target)}
 		own, _ := mountAt(file.Container.Mounts, m.Target)
@@ -216,7 +217,8 @@ func (c Cluster) storageIn(i Instance, mounts []Mount) (all []Storage) {
 			if !s.HasHome() || !slices.ContainsFunc(data, func(d Mount) bool { return sameSource(d, m) }) {
 				continue
 			}
-			found.Source, found.Subpath = own.Source, own.Subpath
+			found.Source = own.Source
+			found.Subpath = own.Subpath
 		case m.IsAnonymous() && file.keepsAnonymous(m.Target) && c.runsAlone(i):
 			found.Anonymous = true
 		default:
@@ -259,7 +261,8 @@ func (cmd RecordStorage) apply(ch *change) error {
 			continue
 		}
 		ch.replaceStorage(func(old Storage) bool { return old.Service == s.Service && old.Target == s.Target })
-		s.Project, s.Replaced = found.Project, time.Time{}
+		s.Project = found.Project
+		s.Replaced = time.Time{}
 		if s.Since.IsZero() {
 			s.Since = ch.now
 		}
@@ -294,9 +297,14 @@ func (ch *change) moveStorage(service, host string, recovered bool) {
 	moved := ch.currentStorage(service)
 	ch.replaceStorage(func(s Storage) bool { return s.Service == service })
 	for _, s := range moved {
-		s.Host, s.Since, s.Missing, s.Size, s.Measured = host, ch.now, "", nil, time.Time{}
+		s.Host = host
+		s.Since = ch.now
+		s.Missing = ""
+		s.Size = nil
+		s.Measured = time.Time{}
 		if recovered {
-			s.Since, s.Filled = time.Time{}, false
+			s.Since = time.Time{}
+			s.Filled = false
 		}
 		ch.putStorage(s)
 	}
@@ -335,7 +343,8 @@ func (cmd ReportStorage) apply(ch *change) error {
 	if cmd.Missing != "" || s.Missing != StorageEmpty {
 		s.Missing = cmd.Missing
 	}
-	s.Size, s.Measured = cmd.Size, ch.now
+	s.Size = cmd.Size
+	s.Measured = ch.now
 	ch.putStorage(s)
 	return nil
 }

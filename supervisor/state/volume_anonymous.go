@@ -22,7 +22,9 @@ type Declared struct {
 // unbound returns the service as the compose file declares it.
 func (s Service) unbound() Service {
 	if d := s.Declared; d != nil {
-		s.Container.Mounts, s.Stateful, s.Declared = d.Mounts, d.Stateful, nil
+		s.Container.Mounts = d.Mounts
+		s.Stateful = d.Stateful
+		s.Declared = nil
 	}
 	return s
 }
@@ -107,7 +109,8 @@ func (c Cluster) WithStorage(spec Spec) Spec {
 		s = s.unbound()
 		if volumes := c.anonymousFor(spec.Project, s); len(volumes) > 0 {
 			s.Declared = &Declared{Mounts: s.Container.Mounts, Stateful: s.Stateful}
-			s.Container.Mounts, s.Stateful = withVolumes(s.Container.Mounts, volumes), true
+			s.Container.Mounts = withVolumes(s.Container.Mounts, volumes)
+			s.Stateful = true
 		}
 		spec.Services[name] = s
 	}

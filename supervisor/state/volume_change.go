@@ -365,7 +365,9 @@ func (ch *change) inheritStorage(s Service) {
 		if home, _ := ch.Homes.Get(s.Name); !shared && home.Host == v.Host && v.mountedIn(s.Container) {
 			ch.Storage = ch.Storage.Delete(v.Key())
 			ch.releaseHome(v.Service)
-			v.Project, v.Service, v.Anonymous = ch.Spec.Project, s.Name, false
+			v.Project = ch.Spec.Project
+			v.Service = s.Name
+			v.Anonymous = false
 			ch.putStorage(v)
 		}
 	}

@@ -66,7 +66,8 @@ func (c Cluster) newlyWritten(i Instance) (all []Storage) {
 				continue
 			}
 			s.Writer = own.Writer()
-			s.Writer.Instance, s.Writer.Index = i.ID, c.Index
+			s.Writer.Instance = i.ID
+			s.Writer.Index = c.Index
 			if c.Supports(stateformat.Avoidance) {
 				s.Writer.Definition = own.Hash
 			}

@@ -121,7 +121,9 @@ func (ch jobs) completeWorker(s Service, i Instance) {
 	if i.Revision != s.Hash || i.Restart != "" || !ch.MayExit(s.Name) {
 		return
 	}
-	run.Service, run.State, run.Ended = s.Name, JobCompleted, ch.now
+	run.Service = s.Name
+	run.State = JobCompleted
+	run.Ended = ch.now
 	run.Uptime = max(time.Millisecond, ch.now.Sub(i.PhaseAt))
 	ch.Jobs = ch.Jobs.Put(s.Name, run)
 	if exit, _ := ch.ExitOf(s.Name); exit.Regressed {

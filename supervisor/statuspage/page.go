@@ -124,7 +124,8 @@ func (p *Page) loadHistory(ctx context.Context, c state.Cluster) recorded {
 	p.failed(ctx, err)
 	out.events = events.Events
 	if ctx.Err() == nil {
-		p.recent, p.recentAt = out, now
+		p.recent = out
+		p.recentAt = now
 	}
 	return out
 }

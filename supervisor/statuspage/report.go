@@ -122,7 +122,8 @@ func dayOf(date time.Time, r exchange.Recording) day {
 			starting = false
 		case !ready.Known(), starting && ready == 0, at(exchange.ColumnWanted, n) == 0:
 		case starting:
-			starting, up = false, 1
+			starting = false
+			up = 1
 		default:
 			up = min(1, ready)
 		}
@@ -141,7 +142,8 @@ func withOutages(days []day, name string, all []outage, now time.Time) []day {
 	for n, d := range days {
 		var listed time.Duration
 		for _, o := range all {
-			from, until := max(0, o.From.Sub(d.Date)), min(24*time.Hour, cmp.Or(o.Until, now).Sub(d.Date))
+			from := max(0, o.From.Sub(d.Date))
+			until := min(24*time.Hour, cmp.Or(o.Until, now).Sub(d.Date))
 			if o.Name == name && from < until {
 				listed += until - from
 			}
@@ -157,7 +159,8 @@ func withOutages(days []day, name string, all []outage, now time.Time) []day {
 func uptime(days []day) float64 {
 	var known, down time.Duration
 	for _, d := range days {
-		known, down = known+d.known, down+d.down
+		known = known + d.known
+		down = down + d.down
 	}
 	if known == 0 {
 		return -1

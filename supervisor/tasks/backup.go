@@ -106,7 +106,8 @@ func taken(ctx context.Context, targets []backup.Target, p backup.Place, id stri
 		m, err := backup.ReadManifest(ctx, t, p, id)
 		switch {
 		case err == nil:
-			found, ok = m, true
+			found = m
+			ok = true
 		case errors.Is(err, fs.ErrNotExist):
 			err = errors.New("the daemon stopped before this copy was complete")
 		}
@@ -139,7 +140,8 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 			r.Databases = append(r.Databases, d.Name)
 		}
 		r.Signer = signer.String()
-		r.Databases, r.Left = truncateList(r.Databases), truncateList(m.Content.Left)
+		r.Databases = truncateList(r.Databases)
+		r.Left = truncateList(m.Content.Left)
 	}
 	if c.Supports(stateformat.Lifecycle) {
 		r.Drop = c.DropIn(*r, !slices.ContainsFunc(m.Content.Tables, func(t backup.Table) bool { return t.Uncounted }))

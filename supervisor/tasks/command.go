@@ -89,7 +89,8 @@ func (f commandFormat) runCommand(ctx context.Context, container string, s state
 // extract runs the restore command in a temporary container of the service that has the given
 // empty storage. In a restore test, it also runs the check command there.
 func (f commandFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
-	s, check := r.service, w.task.Kind == state.TaskDrill
+	s := r.service
+	check := w.task.Kind == state.TaskDrill
 	w.progress.Enter("start")
 	id, err := f.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("restore"), Spec: s.Container, Storage: storage})
 	if err != nil {
@@ -172,7 +173,8 @@ func (k storageKind) checkFiles(ctx context.Context, w *work, s state.Service, s
 	}
 	w.progress.Enter("check")
 	spec := s.Container
-	spec.Entrypoint, spec.Command = argv, []string{}
+	spec.Entrypoint = argv
+	spec.Command = []string{}
 	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("drill"), Spec: spec, Storage: storage})
 	if err != nil {
 		return serverError{err}

@@ -161,7 +161,8 @@ func (k dumpKind) load(ctx context.Context, db dump.Restorer, all []archive, int
 			err = db.Check(ctx, content, into)
 		}
 		if errors.Is(err, dump.ErrUncounted) {
-			notes, err = append(notes, err.Error()), nil
+			notes = append(notes, err.Error())
+			err = nil
 		}
 		if err == nil {
 			return content, notes, nil

@@ -131,7 +131,8 @@ const captureAttempts = 3
 
 // prepare captures the files if they need a pause, so that the upload does not extend the pause.
 func (d *filesDumper) prepare(ctx context.Context, w *work, s state.Service) (remark string, err error) {
-	r, how := d.request, s.Backup.Storage.Consistency
+	r := d.request
+	how := s.Backup.Storage.Consistency
 	if how == "" && s.Database == nil {
 		w.progress.Enter("scan")
 		r.Op = volumetool.OpFindDatabase
@@ -145,13 +146,16 @@ func (d *filesDumper) prepare(ctx context.Context, w *work, s state.Service) (re
 		return "", nil
 	}
 	w.progress.Enter("copy")
-	r.Op, r.Stage = volumetool.OpPrecopy, captureDir
+	r.Op = volumetool.OpPrecopy
+	r.Stage = captureDir
 	precopy, err := d.helper.tool(ctx, r, nil, nil)
 	if err != nil {
 		return "", fmt.Errorf("copy the files ahead of the pause: %w", err)
 	}
 	w.progress.Enter("pause")
-	r.Op, r.Precopied, d.request.Stage = volumetool.OpCapture, precopy.Began, captureDir
+	r.Op = volumetool.OpCapture
+	r.Precopied = precopy.Began
+	d.request.Stage = captureDir
 	var total time.Duration
 	for attempt := 1; ; attempt++ {
 		paused, err := d.capture(ctx, w.task, r, cmp.Or(s.Backup.Storage.MaxPause, state.DefaultMaxPause))
@@ -179,7 +183,9 @@ func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Re
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	ready, paused, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	ready := make(chan struct{})
+	paused := make(chan struct{})
+	done := make(chan struct{})
 	defer func() { cancel(); <-done }()
 	var result volumetool.Result
 	var failed error
@@ -232,7 +238,8 @@ func (k filesFormat) extract(ctx context.Context, w *work, restored restoration,
 	for n, table := range a.manifest.Content.Tables {
 		root := volumetool.Root{Name: treeName(n, table.Name), Sum: table.Sum}
 		if m, selected := into[n]; selected {
-			root.Dir, mounts = helperDir(n), append(mounts, helperMount(m, helperDir(n), false))
+			root.Dir = helperDir(n)
+			mounts = append(mounts, helperMount(m, helperDir(n), false))
 		}
 		r.Roots = append(r.Roots, root)
 	}

@@ -79,7 +79,8 @@ func (c catalog) checkUndisputed(ctx context.Context, t store, p backup.Place, s
 			choices = append(choices, id+" from a state that had no sign of a copy")
 			break
 		}
-		labels, choices = append(labels, label), append(choices, id+" from "+label)
+		labels = append(labels, label)
+		choices = append(choices, id+" from "+label)
 	}
 	if len(choices) < 2 {
 		return nil

@@ -61,7 +61,8 @@ type catalog struct {
 func (c catalog) list(ctx context.Context, location string) ([]exchange.StoredService, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	target, only := strings.TrimRight(location, "/"), backup.Place{}
+	target := strings.TrimRight(location, "/")
+	only := backup.Place{}
 	for {
 		found, err := c.listTarget(ctx, target, only)
 		if err != nil {
@@ -159,7 +160,9 @@ func (c catalog) addBackups(ctx context.Context, t store, s *exchange.StoredServ
 				s.Problems = append(s.Problems, fmt.Sprintf("skipped %s: %s", id, errorSummary(err)))
 				continue
 			}
-			s.Engine, s.Newest, s.Size = m.Content.Engine, m.Began, m.Size
+			s.Engine = m.Content.Engine
+			s.Newest = m.Began
+			s.Size = m.Size
 		}
 		s.Backups = append(s.Backups, id)
 	}

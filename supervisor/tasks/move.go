@@ -110,7 +110,8 @@ func (m mover) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []
 		m.Links(ctx)
 	}
 	for n := 1; ; n++ {
-		began, before := time.Now(), took
+		began := time.Now()
+		before := took
 		if err := m.repeatCopy(ctx, w, spec, have, true); err != nil {
 			return nil, 0, err
 		}
@@ -209,7 +210,8 @@ func serviceSpec(spec state.Spec, service string) state.Spec {
 		declared := false
 		for key, v := range spec.Volumes {
 			if v.Name == m.Source && m.Type == "volume" {
-				out.Volumes[key], declared = v, true
+				out.Volumes[key] = v
+				declared = true
 			}
 		}
 		if !declared && m.Type == "volume" && m.Source != "" && s.Project != "" {

@@ -61,7 +61,8 @@ func (s *standbyCheck) run(ctx context.Context, input string, timeout, maxRetry 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if s.err = check(ctx); s.err == nil {
-		s.due, s.failures = time.Now().Add(readinessInterval), 0
+		s.due = time.Now().Add(readinessInterval)
+		s.failures = 0
 		return
 	}
 	s.failures++
@@ -96,7 +97,8 @@ func (r *Runner) watchReadiness(ctx context.Context) {
 
 // checkReadiness runs the checks that are due and publishes the failures.
 func (r *Runner) checkReadiness(ctx context.Context, c state.Cluster, last map[string]standby) map[string]standby {
-	checks, failures := map[string]standby{}, map[string]string{}
+	checks := map[string]standby{}
+	failures := map[string]string{}
 	self, _ := c.Hosts.Get(r.Host)
 	for home := range c.Homes.Values() {
 		c := c.For(home.Service)

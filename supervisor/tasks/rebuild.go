@@ -39,7 +39,8 @@ func (r *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 		return fmt.Errorf("%s has no usable backup%s%s", stored.Location, noted(stored.Problems), orEmpty(*t))
 	}
 	replay := func() error {
-		t.Backup, t.Backups = state.Point{Service: t.Service}.ID(), nil
+		t.Backup = state.Point{Service: t.Service}.ID()
+		t.Backups = nil
 		return r.kindOf(c, *t).recover(ctx, c, chosen, cmd)
 	}
 	if backups := stores.newerThanArchive(stored); len(backups) == 0 {
@@ -49,7 +50,8 @@ func (r *Runner) rebuild(ctx context.Context, c state.Cluster, w *work, cmd *sta
 		if n, err = stores.oneHistory(ctx, stored, min(len(backups), 1+maxFallbacks)); err != nil {
 			return fmt.Errorf("%w%s", err, orEmpty(*t))
 		}
-		t.Backup, t.Backups = backups[0], backups[1:n]
+		t.Backup = backups[0]
+		t.Backups = backups[1:n]
 		err = r.kindOf(c, *t).recover(ctx, c, chosen, cmd)
 		if err != nil && isBackupFault(err) && !stored.ContinuousUntil.IsZero() {
 			stored.Problems = append(stored.Problems, fmt.Sprintf("skipped %s: %s", t.Backup, errorSummary(err)))
@@ -142,7 +144,8 @@ func onlyCluster(location string, all []exchange.StoredService) (string, error) 
 			continue
 		}
 		dir := strings.TrimSuffix(s.Location, "/"+s.Service)
-		cluster, newest[dir] = s.Cluster, slices.MaxFunc([]time.Time{newest[dir], newestData(s)}, time.Time.Compare)
+		cluster = s.Cluster
+		newest[dir] = slices.MaxFunc([]time.Time{newest[dir], newestData(s)}, time.Time.Compare)
 	}
 	switch len(newest) {
 	case 0:

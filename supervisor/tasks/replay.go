@@ -108,7 +108,9 @@ func (k walKind) recover(ctx context.Context, c state.Cluster, w *work, cmd *sta
 // replay runs a replay in a temporary container of a service, with the storage that s
 // selects, and shuts the server down cleanly.
 func (k walKind) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.Replay, service state.Service, s Scratch) (detail string, err error) {
-	s.Task, s.Name, s.Spec = w.task.ID, tempname.New("replay"), service.Container
+	s.Task = w.task.ID
+	s.Name = tempname.New("replay")
+	s.Spec = service.Container
 	container := &replayContainer{tools: k.hostTools, scratch: s}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
@@ -136,7 +138,8 @@ type replayContainer struct {
 
 // Start implements pitr.Scratch.
 func (c *replayContainer) Start(ctx context.Context, dir string, files io.Reader) (_ string, err error) {
-	c.scratch.SeedDir, c.scratch.Seed = dir, files
+	c.scratch.SeedDir = dir
+	c.scratch.Seed = files
 	c.id, err = c.tools.Containers.StartScratch(ctx, c.scratch)
 	return c.id, err
 }

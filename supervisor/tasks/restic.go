@@ -82,7 +82,8 @@ func (f resticFormat) store(ctx context.Context, c state.Cluster, w *work, job b
 				s, err := r.backup(ctx, w.task, trees)
 				if err == nil {
 					// restic reports only the total number of files.
-					index.Snapshots, index.content.Tables[0].Rows = append(index.Snapshots, s.Snapshot), s.Files
+					index.Snapshots = append(index.Snapshots, s.Snapshot)
+					index.content.Tables[0].Rows = s.Files
 					remark = fmt.Sprintf("; restic added %d bytes", s.Added)
 				}
 				return err
@@ -135,7 +136,8 @@ func (f resticFormat) extract(ctx context.Context, w *work, r restoration, a arc
 	args := []string{"restore", "--verify", "--target=" + resticRestore}
 	for _, n := range slices.Sorted(maps.Keys(into)) {
 		tree := path.Join(resticData, treeName(n, a.manifest.Content.Tables[n].Name))
-		mounts, args = append(mounts, helperMount(into[n], resticRestore+tree, false)), append(args, "--include="+tree)
+		mounts = append(mounts, helperMount(into[n], resticRestore+tree, false))
+		args = append(args, "--include="+tree)
 	}
 	w.progress.Enter("restore")
 	err := f.withSnapshot(ctx, w, a, mounts, func(r repository, snapshot string) error {

@@ -86,7 +86,8 @@ func (f resticFormat) withRepository(ctx context.Context, t state.Task, at repos
 		if err := os.MkdirAll(f.Cache, 0o700); err != nil {
 			return fmt.Errorf("create restic's cache: %w", err)
 		}
-		cache.Type, cache.Source = "bind", f.Cache
+		cache.Type = "bind"
+		cache.Source = f.Cache
 		r.program = append(r.program, "--cleanup-cache")
 	}
 	mounts := append(slices.Clone(at.mounts), state.Mount{Type: "volume", Target: "/scratch"}, cache)

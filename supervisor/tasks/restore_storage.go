@@ -169,7 +169,8 @@ func (h *hostTools) onTrees(ctx context.Context, task string, op volumetool.Op, 
 	r := volumetool.Request{Op: op}
 	var mounts []state.Mount
 	for n, m := range storage {
-		r.Roots, mounts = append(r.Roots, volumetool.Root{Name: m.Target, Dir: helperDir(n)}), append(mounts, helperMount(m, helperDir(n), false))
+		r.Roots = append(r.Roots, volumetool.Root{Name: m.Target, Dir: helperDir(n)})
+		mounts = append(mounts, helperMount(m, helperDir(n), false))
 	}
 	return h.tool(ctx, task, mounts, r)
 }
@@ -309,7 +310,8 @@ func (m mover) recoverySpec(c state.Cluster, t state.Task) state.Spec {
 	if t.Kind != state.TaskRecover {
 		return transferSpec(c.Spec, t, t.CopyOf)
 	}
-	data, filled := c.Spec.DataOf(t.Service), plan.RecoveredStorage(c, t.Service, m.Host)
+	data := c.Spec.DataOf(t.Service)
+	filled := plan.RecoveredStorage(c, t.Service, m.Host)
 	s.Container.Mounts = slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(mount state.Mount) bool {
 		return hasSource(data, mount) && !hasSource(filled, mount)
 	})

@@ -62,7 +62,8 @@ func (h *hostTools) testCopies(ctx context.Context, c state.Cluster, w *work, cm
 		cmd.Damaged = true
 		return fmt.Errorf("every copy of the backup is damaged or missing: %s", strings.Join(words, "; "))
 	}
-	cmd.Bad, cmd.Detail = bad, restored
+	cmd.Bad = bad
+	cmd.Detail = restored
 	return nil
 }
 
@@ -112,7 +113,9 @@ func (h *hostTools) awaitScratch(ctx context.Context, db interface{ Ready(contex
 	ctx, cancel := context.WithTimeout(ctx, scratchStart)
 	defer cancel()
 	var steadySince time.Time
-	log, logged, checked := "", time.Now(), time.Now()
+	log := ""
+	logged := time.Now()
+	checked := time.Now()
 	for {
 		err := h.scratchServes(ctx, db, id, &steadySince)
 		if err == nil {
@@ -124,7 +127,8 @@ func (h *hostTools) awaitScratch(ctx context.Context, db interface{ Ready(contex
 		if time.Since(checked) >= logEach {
 			checked = time.Now()
 			if now := h.scratchLog(ctx, id); now != log {
-				log, logged = now, checked
+				log = now
+				logged = checked
 			}
 		}
 		select {

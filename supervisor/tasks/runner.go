@@ -403,7 +403,10 @@ func (h *hostTools) database(s state.Service, container string, o dump.Options) 
 	if s.Backup == nil {
 		return nil, notBacked(s.Name)
 	}
-	o.Engine, o.Database, o.LowPriority, o.Cores = s.Backup.Engine, s.Backup.Database, s.Backup.LowPriority, runtime.NumCPU()
+	o.Engine = s.Backup.Engine
+	o.Database = s.Backup.Database
+	o.LowPriority = s.Backup.LowPriority
+	o.Cores = runtime.NumCPU()
 	o.Command = slices.Concat(s.Container.Entrypoint, s.Container.Command)
 	if s.Database != nil {
 		o.Port = s.Database.Port

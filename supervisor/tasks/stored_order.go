@@ -25,7 +25,8 @@ const futureAfter = 5 * time.Minute
 
 // backupLabels returns the labels for the backup of a task.
 func backupLabels(c state.Cluster, t state.Task) map[string]string {
-	labels, latest := historyLabels(c), t.Backup
+	labels := historyLabels(c)
+	latest := t.Backup
 	for r := range c.BackupsOf(t.Service) {
 		if state.BackupTime(r.ID).After(state.BackupTime(latest)) {
 			latest = r.ID
@@ -70,7 +71,8 @@ func (c catalog) order(ctx context.Context, t store, p backup.Place, ids []strin
 	if len(ids) == 0 {
 		return nil, nil, nil
 	}
-	last, latest := slices.MaxFunc(ids, byIndex), slices.MaxFunc(ids, byTime)
+	last := slices.MaxFunc(ids, byIndex)
+	latest := slices.MaxFunc(ids, byTime)
 	var follows time.Time
 	if last != latest {
 		m, err := backup.ReadManifest(ctx, t, p, last)

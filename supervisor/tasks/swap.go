@@ -98,7 +98,8 @@ func (sw swapper) swapTool(ctx context.Context, task string, op volumetool.Op, p
 			// The staged volume is no longer needed, and may be gone.
 			p.Mounts = p.Mounts[:1]
 		}
-		r.Swaps, mounts = append(r.Swaps, p.Swap), append(mounts, p.Mounts...)
+		r.Swaps = append(r.Swaps, p.Swap)
+		mounts = append(mounts, p.Mounts...)
 	}
 	if sw.storage == nil {
 		return volumetool.Result{}, errNoStorage
@@ -231,7 +232,8 @@ func (sw swapper) checkUnused(ctx context.Context, places []state.Mount, instanc
 
 // completeSwap stops the services and swaps the storage.
 func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (string, error) {
-	t, places := w.task, note.swapping()
+	t := w.task
+	places := note.swapping()
 	var remarks []string
 	// The marker shows that a swap may have started. From then on only its outcome ends the task.
 	started := sw.swapNotePath(t.ID) + ".started"

@@ -59,7 +59,8 @@ func (r *Runner) settleSwaps(ctx context.Context) {
 		if !r.Cluster.Settled() || !r.swept.Load() {
 			retry = time.After(lookInterval)
 		} else if pending, failed := r.discardEnded(ctx, c); failed {
-			changed, retry = nil, time.After(swapCleanupRetry)
+			changed = nil
+			retry = time.After(swapCleanupRetry)
 		} else if pending {
 			retry = time.After(lookInterval)
 		}

@@ -70,7 +70,8 @@ func (s stager) directory(ctx context.Context) error {
 		return errors.New("the root directory cannot be replaced")
 	}
 	p.Staged = p.Live
-	p.Staged.Source, p.Staged.MustExist = live+s.suffix(), true
+	p.Staged.Source = live + s.suffix()
+	p.Staged.MustExist = true
 	p.Mounts = []state.Mount{{Type: "bind", Source: path.Dir(live), Target: s.dir}}
 	p.Swap.Live, p.Swap.Staged, p.Swap.Create = path.Join(s.dir, path.Base(live)), path.Join(s.dir, path.Base(p.Staged.Source)), true
 	if err := s.probe(ctx); err != nil || !p.Swap.Inside {

@@ -274,7 +274,9 @@ func (k *clients) complete(f *autoscale.Frame, by map[string]requestStats, c sta
 // known. A value that all instances share is split among the hosts by instance
 // count, so that the parts add up to the value.
 func customMetric(by map[string]requestStats, c state.Cluster, s state.Service, host string) (total float64, known bool) {
-	ready, here, told := 0, 0, 0
+	ready := 0
+	here := 0
+	told := 0
 	var most float64
 	for i := range c.Replicas(s.Name) {
 		if i.Phase != state.Ready {

@@ -90,17 +90,27 @@ func (k *Collector) advance() time.Time {
 }
 
 func (k *Collector) reset(now time.Time) {
-	k.contact, k.clocks = map[string]time.Time{}, map[string]plan.Clock{}
-	k.latest, k.framedAt = map[string]autoscale.Sample{}, map[string]time.Time{}
-	k.facts, k.noEngine = map[string]problems.Facts{}, map[string]string{}
-	k.frames, k.parts = history.New(), map[string]map[string][]autoscale.Frame{}
-	k.inherited, k.past = nil, map[string][]autoscale.Frame{}
-	k.databases, k.queues = databaseSamples{}, queues{}
+	k.contact = map[string]time.Time{}
+	k.clocks = map[string]plan.Clock{}
+	k.latest = map[string]autoscale.Sample{}
+	k.framedAt = map[string]time.Time{}
+	k.facts = map[string]problems.Facts{}
+	k.noEngine = map[string]string{}
+	k.frames = history.New()
+	k.parts = map[string]map[string][]autoscale.Frame{}
+	k.inherited = nil
+	k.past = map[string][]autoscale.Frame{}
+	k.databases = databaseSamples{}
+	k.queues = queues{}
 	k.quiet = map[string]quietReport{}
-	k.began, k.looked = now, now
+	k.began = now
+	k.looked = now
 	k.routes = routeEvidence{}
-	k.starts, k.responses = history.NewStarts(k.began), responses{}
-	k.traffic, k.demand, k.learned = traffic{}, clients{}, map[string]learned{}
+	k.starts = history.NewStarts(k.began)
+	k.responses = responses{}
+	k.traffic = traffic{}
+	k.demand = clients{}
+	k.learned = map[string]learned{}
 }
 
 // Report records a host's measurements.
@@ -121,7 +131,8 @@ func (k *Collector) Report(r exchange.Report) {
 		}
 	}
 	// Only the planner needs the quiet sites, whereas the other facts go to every host.
-	k.quiet[r.Host], r.Facts.Quiet = quietReport{now, r.Facts.Quiet}, nil
+	k.quiet[r.Host] = quietReport{now, r.Facts.Quiet}
+	r.Facts.Quiet = nil
 	k.facts[r.Host] = r.Facts
 	delete(k.noEngine, r.Host)
 	if r.NoEngine != "" {
@@ -157,7 +168,8 @@ func (k *Collector) Recalled(host string, m exchange.Memory) {
 		}
 	}
 	k.databases.record(k.now(), m.Databases)
-	k.parts[host], k.past = m.Frames, map[string][]autoscale.Frame{}
+	k.parts[host] = m.Frames
+	k.past = map[string][]autoscale.Frame{}
 }
 
 // View returns the hosts' measurements for a planning round: the services'
@@ -212,7 +224,8 @@ func (k *Collector) gather(c state.Cluster) (late time.Time) {
 		if s.Autoscale == nil {
 			continue
 		}
-		every, last := s.Autoscale.SampleEvery, k.framedAt[name]
+		every := s.Autoscale.SampleEvery
+		last := k.framedAt[name]
 		if !due(now, last, every) {
 			continue
 		}
@@ -397,7 +410,9 @@ func (k *Collector) Measured() exchange.Round {
 	r := exchange.Round{Samples: k.Samples()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r.Skew, r.Facts, r.Memory = map[string]time.Duration{}, maps.Clone(k.facts), footprints(k.learned)
+	r.Skew = map[string]time.Duration{}
+	r.Facts = maps.Clone(k.facts)
+	r.Memory = footprints(k.learned)
 	r.FailingRoutes = k.routes.failing
 	for host, c := range k.clocks {
 		r.Skew[host] = c.Ahead

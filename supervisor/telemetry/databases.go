@@ -47,7 +47,8 @@ func (all databaseSamples) record(now time.Time, samples []exchange.Database) {
 		key := d.Name + " " + d.Instance
 		known := all[key]
 		if d.Error == "" && !d.At.Equal(known.sample.At) {
-			known.sample, known.usage = d, nil
+			known.sample = d
+			known.usage = nil
 		}
 		if known.reported = now; known.sample.Limit() > 0 {
 			all[key] = known
@@ -87,7 +88,9 @@ func (d *databaseSample) applyPoolPeaks() {
 // instances of those services, and then evenly to the other services that refer to the database.
 func attributeConnections(c state.Cluster, d exchange.Database) *plan.ConnectionUsage {
 	usage := &plan.ConnectionUsage{Database: d.Name, Limit: d.Limit(), Other: d.Connections, PerInstance: map[string]int{}}
-	hosts, identified, relayed := map[string]bool{}, map[string]bool{}, 0
+	hosts := map[string]bool{}
+	identified := map[string]bool{}
+	relayed := 0
 	for h := range c.Hosts.Values() {
 		hosts[h.Address] = d.Instance == ""
 	}
@@ -127,7 +130,8 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 
 // refersTo reports whether a service depends on a database, or has its host name in a variable.
 func refersTo(spec state.Spec, service, database string) bool {
-	s, host := spec.Services[service], state.Unqualify(spec.Services[database].Project, database)
+	s := spec.Services[service]
+	host := state.Unqualify(spec.Services[database].Project, database)
 	for _, dependency := range s.DependsOn {
 		if dependency.Service == database {
 			return true

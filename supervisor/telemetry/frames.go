@@ -13,7 +13,8 @@ import (
 func (k *Collector) inherit(frames map[string][]autoscale.Frame) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.inherited, k.past = frames, map[string][]autoscale.Frame{}
+	k.inherited = frames
+	k.past = map[string][]autoscale.Frame{}
 }
 
 // framesOf returns a function that returns a service's frames, oldest first:

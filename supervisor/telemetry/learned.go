@@ -32,7 +32,8 @@ func (k *Collector) record(c state.Cluster, s state.Service, f autoscale.Frame) 
 	}
 	known.retention.Mark(*s.Autoscale, &f)
 	k.frames.RecordFrame(s.Name, f)
-	frames, unlimited := k.frames.Frames(s.Name), s.Container.Resources.CPULimit == 0
+	frames := k.frames.Frames(s.Name)
+	unlimited := s.Container.Resources.CPULimit == 0
 	known.Estimate = known.Estimate.After(*s.Autoscale, frames[firstFrom(frames, known.since):], unlimited)
 	known.footprint = known.footprint.After(*s.Autoscale, f)
 	k.learned[s.Name] = known
@@ -42,10 +43,13 @@ func (k *Collector) record(c state.Cluster, s state.Service, f autoscale.Frame) 
 func (k *Collector) addLearned(v *plan.View) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	v.UsableCores, v.Capacities, v.Memory = map[string]float64{}, map[string]state.Capacity{}, footprints(k.learned)
+	v.UsableCores = map[string]float64{}
+	v.Capacities = map[string]state.Capacity{}
+	v.Memory = footprints(k.learned)
 	for name, known := range k.learned {
 		if v.Capacities[name] = (state.Capacity{}); known.Estimate.Cores > 0 {
-			v.UsableCores[name], v.Capacities[name] = known.Estimate.Cores, known.Capacity
+			v.UsableCores[name] = known.Estimate.Cores
+			v.Capacities[name] = known.Capacity
 		}
 	}
 }

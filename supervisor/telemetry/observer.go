@@ -186,7 +186,8 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 	o.clients.add(now, r)
 	o.frame(now, c, latest)
 	o.mu.Lock()
-	o.latest, o.last = latest, time.Now()
+	o.latest = latest
+	o.last = time.Now()
 	o.databases.record(now, r.Databases)
 	o.mu.Unlock()
 	o.Send(r)
@@ -220,7 +221,8 @@ func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster,
 	if o.waiting != nil && now.Sub(o.counted).Abs() < lasts && !scaledByInFlight(c) && !nearCPULimit(c, r.Samples) {
 		return o.waiting
 	}
-	o.waiting, o.counted = o.countInFlight(ctx, c), now
+	o.waiting = o.countInFlight(ctx, c)
+	o.counted = now
 	return o.waiting
 }
 

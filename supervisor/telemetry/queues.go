@@ -65,7 +65,8 @@ func (k *clients) queueLength(now time.Time, service string) (length float64, kn
 	for _, all := range k.heard {
 		newest := &all[len(all)-1]
 		if value, ok := newest.Own[state.MetricKey(service)]; ok && now.Sub(newest.at) <= clientsStale {
-			length, known = max(length, value), true
+			length = max(length, value)
+			known = true
 		}
 	}
 	return length, known

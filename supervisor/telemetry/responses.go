@@ -39,7 +39,8 @@ func (p *responses) look(c state.Cluster, now time.Time, impaired map[string]boo
 		p.byService = map[string][]plan.Second{}
 	}
 	for of, second := range p.read(c, impaired) {
-		second.At, second.Definition = now, of.definition
+		second.At = now
+		second.Definition = of.definition
 		p.byService[of.service] = appendSecond(p.byService[of.service], *second, c.For(of.service).Rollout)
 	}
 	var all map[string][]plan.Second
@@ -75,7 +76,8 @@ func (p *responses) read(c state.Cluster, impaired map[string]bool) map[serviceD
 	if len(p.unread) == 0 {
 		return nil
 	}
-	sums, ofInstance := map[serviceDefinition]*plan.Second{}, map[string]*plan.Second{}
+	sums := map[serviceDefinition]*plan.Second{}
+	ofInstance := map[string]*plan.Second{}
 	for _, traffic := range p.unread {
 		for id, counts := range served.Instances(traffic) {
 			sum, known := ofInstance[id]

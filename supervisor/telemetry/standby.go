@@ -117,7 +117,8 @@ func (s *Standby) After(_ context.Context, newest map[string]time.Time) (exchang
 		return m, nil
 	}
 	c, _ := s.o.Cluster.Current()
-	framesOf, total := s.o.Collector.framesOf(c), 0
+	framesOf := s.o.Collector.framesOf(c)
+	total := 0
 	for _, name := range slices.Sorted(maps.Keys(newest)) {
 		frames := framesOf(name)
 		if frames = frames[firstFrom(frames, newest[name].Add(time.Millisecond)):]; len(frames) > 0 {
@@ -176,7 +177,8 @@ func (s *Standby) frames(c state.Cluster) map[string][]autoscale.Frame {
 // It returns how far back the hosts' own frames are needed to complete it.
 func (s *Standby) HandOver() (missing time.Duration) {
 	c, _ := s.o.Cluster.Current()
-	all, now := s.frames(c), s.o.Cluster.Now()
+	all := s.frames(c)
+	now := s.o.Cluster.Now()
 	for name, frames := range all {
 		p := policyOf(c, name)
 		gap := p.Span()

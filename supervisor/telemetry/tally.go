@@ -73,7 +73,8 @@ func (t tally) arrivals(reports []heard, found func(f *requestStats, n float64))
 	}
 	var before []row
 	if first, last := &reports[0], &reports[len(reports)-1]; last.Traffic != nil && first.InFlight != nil && last.InFlight != nil {
-		before, lists = first.inFlight, append(lists, last.inFlight)
+		before = first.inFlight
+		lists = append(lists, last.inFlight)
 	}
 	for _, rows := range lists {
 		for _, r := range rows {

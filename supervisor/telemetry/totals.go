@@ -34,7 +34,8 @@ func (t *totals) add(c state.Cluster, seen map[string]accesslog.Counts) {
 		return
 	}
 	if t.by == nil {
-		t.by, t.created = served.Totals{}, map[string]time.Time{}
+		t.by = served.Totals{}
+		t.created = map[string]time.Time{}
 	}
 	for name, counts := range served.ByService(c, seen) {
 		sum := t.by[name]

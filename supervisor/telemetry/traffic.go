@@ -45,7 +45,9 @@ func (t *traffic) look(c state.Cluster, now time.Time) (map[string]accesslog.Cou
 	t.updateTrials(c)
 	for _, r := range t.recent {
 		for id, counts := range served.Instances(r.by) {
-			counts.Buckets, counts.Fine, counts.Abandoned = nil, nil, nil
+			counts.Buckets = nil
+			counts.Fine = nil
+			counts.Abandoned = nil
 			t.window.of(id, r.at).add(r.at, counts)
 		}
 	}
@@ -67,11 +69,13 @@ func (t *traffic) look(c state.Cluster, now time.Time) (map[string]accesslog.Cou
 // updateTrials adds the recent reports to the canary's trials.
 func (t *traffic) updateTrials(c state.Cluster) {
 	if !c.Canary.Active() {
-		t.canary, t.trials = 0, nil
+		t.canary = 0
+		t.trials = nil
 		return
 	}
 	if t.canary != c.Canary.ID {
-		t.canary, t.trials = c.Canary.ID, map[string]plan.Trial{}
+		t.canary = c.Canary.ID
+		t.trials = map[string]plan.Trial{}
 	}
 	for _, name := range c.Canary.Services {
 		warm, ok := warmAt(c, name)
@@ -83,7 +87,9 @@ func (t *traffic) updateTrials(c state.Cluster) {
 			for i := range c.Of(name) {
 				counts := r.by[i.ID]
 				if r.at.Before(warm) {
-					counts.Buckets, counts.Fine, counts.Abandoned = nil, nil, nil
+					counts.Buckets = nil
+					counts.Fine = nil
+					counts.Abandoned = nil
 				}
 				if i.Role == state.RoleCanary {
 					trial.Canary.Merge(counts)
@@ -101,7 +107,8 @@ func (t *traffic) updateTrials(c state.Cluster) {
 func warmAt(c state.Cluster, service string) (at time.Time, ok bool) {
 	for i := range c.Of(service) {
 		if i.Role == state.RoleCanary && i.Phase == state.Ready && (!ok || i.PhaseAt.Before(at)) {
-			at, ok = i.PhaseAt, true
+			at = i.PhaseAt
+			ok = true
 		}
 	}
 	return at.Add(canaryWarmUp), ok

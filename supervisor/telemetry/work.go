@@ -21,7 +21,8 @@ func (k *Collector) work(c state.Cluster) (map[string]plan.Work, time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := k.advance()
-	inFlight, own := map[*series]float64{}, map[string]float64{}
+	inFlight := map[*series]float64{}
+	own := map[string]float64{}
 	for _, all := range k.demand.heard {
 		if newest := &all[len(all)-1]; now.Sub(newest.at) <= clientsStale {
 			for _, r := range newest.inFlight {

@@ -191,7 +191,8 @@ func parseTuple(d *netlink.AttributeDecoder) (leg Leg, protocol uint8) {
 			destinationPort = field.Uint16()
 		}
 	})
-	leg.Local, leg.Peer = netip.AddrPortFrom(destination, destinationPort), netip.AddrPortFrom(source, sourcePort)
+	leg.Local = netip.AddrPortFrom(destination, destinationPort)
+	leg.Peer = netip.AddrPortFrom(source, sourcePort)
 	return leg, protocol
 }
 

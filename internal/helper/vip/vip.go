@@ -166,7 +166,8 @@ func (b *balancer) apply(c Config) error {
 	}
 	// The process is idle between changes, and there is one for each service.
 	defer debug.FreeOSMemory()
-	b.active, b.addresses = nil, addresses
+	b.active = nil
+	b.addresses = addresses
 	if err := install(b.addresses, c); err != nil {
 		return err
 	}

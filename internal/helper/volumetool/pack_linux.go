@@ -115,7 +115,8 @@ func (p *packer) addLive(w *walker, f *file) (err error) {
 
 // add archives an entry. content is needed only for a regular file.
 func (p *packer) add(e entry, content io.ReaderAt) error {
-	h, b := p.header(e), newBody(e)
+	h := p.header(e)
+	b := newBody(e)
 	if e.kind() != unix.S_IFREG {
 		p.total.add(e, b.digest())
 		return p.archive.WriteHeader(h)
@@ -126,7 +127,10 @@ func (p *packer) add(e entry, content io.ReaderAt) error {
 			p.linkMemory -= len(first.name) + linkOverhead
 			delete(p.links, e.Inode)
 		}
-		h.Typeflag, h.Linkname, h.Size, h.PAXRecords = tar.TypeLink, first.name, 0, nil
+		h.Typeflag = tar.TypeLink
+		h.Linkname = first.name
+		h.Size = 0
+		h.PAXRecords = nil
 		p.total.add(e, first.body)
 		return p.archive.WriteHeader(h)
 	}
@@ -169,7 +173,8 @@ func (p *packer) header(e entry) *tar.Header {
 	case unix.S_IFIFO:
 		h.Typeflag = tar.TypeFifo
 	default:
-		h.Typeflag, h.Size = tar.TypeReg, e.Size
+		h.Typeflag = tar.TypeReg
+		h.Size = e.Size
 	}
 	for name, value := range e.Attributes {
 		h.PAXRecords[attributePrefix+name] = value
@@ -197,7 +202,8 @@ func (p *packer) begin(h *tar.Header, e entry) error {
 	for key, value := range map[string]string{"major": "1", "minor": "0", "name": h.Name, "realsize": strconv.FormatInt(e.Size, 10)} {
 		h.PAXRecords[p.headers.placeholder+key] = value
 	}
-	h.Name, h.Size = "GNUSparseFile.0/data", int64(len(layout))+stored
+	h.Name = "GNUSparseFile.0/data"
+	h.Size = int64(len(layout)) + stored
 	p.headers.active = true
 	err := p.archive.WriteHeader(h)
 	p.headers.active = false

@@ -98,7 +98,8 @@ func (s *session) readData(e entry, content io.ReaderAt, buffer []byte, do func(
 
 // summarize reads trees in full. It skips those without a directory.
 func (s *session) summarize(roots []Root) ([]Tree, error) {
-	trees, buffer := make([]Tree, len(roots)), make([]byte, bufferSize)
+	trees := make([]Tree, len(roots))
+	buffer := make([]byte, bufferSize)
 	for n, root := range roots {
 		if root.Dir == "" {
 			continue
@@ -129,7 +130,8 @@ func (s *session) findDatabase() (found string, err error) {
 		w := walker{session: s, visit: func(f *file) error {
 			is, err := isDatabase(f)
 			if is {
-				found, err = path.Join(root.Name, f.Name), errFound
+				found = path.Join(root.Name, f.Name)
+				err = errFound
 			}
 			return err
 		}}

@@ -89,7 +89,8 @@ func immovable(live, staged string) (bool, error) {
 		old.Dev_major != fresh.Dev_major, old.Dev_minor != fresh.Dev_minor:
 		return true, nil
 	}
-	a, b := filepath.Join(staged, "a"), filepath.Join(staged, "b")
+	a := filepath.Join(staged, "a")
+	b := filepath.Join(staged, "b")
 	if err := errors.Join(os.Mkdir(a, 0o700), os.Mkdir(b, 0o700)); err != nil {
 		return false, err
 	}

@@ -251,7 +251,8 @@ func (r *Reports) Write(p []byte) (int, error) {
 		if !complete {
 			return len(p), nil
 		}
-		r.partial, r.last = rest, report{}
+		r.partial = rest
+		r.last = report{}
 		switch err := json.Unmarshal(line, &r.last); {
 		case err == nil && r.Progress != nil:
 			r.Progress()

@@ -143,7 +143,8 @@ func (u *unpacker) extract(h *tar.Header) error {
 	if err := u.space.take(u.open[0].File, 0); err != nil {
 		return err
 	}
-	parent, base := int(u.open[depth-1].Fd()), parts[depth]
+	parent := int(u.open[depth-1].Fd())
+	base := parts[depth]
 	switch h.Typeflag {
 	case tar.TypeDir:
 		return u.directory(parent, name, h)

@@ -129,7 +129,8 @@ func (w *walker) children(dir *file, depth int) error {
 		return fmt.Errorf("directories are nested more than %d deep", maxDepth)
 	}
 	// A name that is deleted and created again during the walk can be listed twice.
-	seen, seed := map[uint64]struct{}{}, maphash.MakeSeed()
+	seen := map[uint64]struct{}{}
+	seed := maphash.MakeSeed()
 	for {
 		names, err := dir.content.Readdirnames(256)
 		if errors.Is(err, io.EOF) || vanished(err) {
@@ -164,7 +165,8 @@ func vanished(err error) bool {
 
 func (w *walker) child(dir *file, base string, depth int) error {
 	w.steps.Add(1)
-	parent, name := int(dir.content.Fd()), path.Join(dir.Name, base)
+	parent := int(dir.content.Fd())
+	name := path.Join(dir.Name, base)
 	var st unix.Stat_t
 	err := unix.Fstatat(parent, base, &st, unix.AT_SYMLINK_NOFOLLOW)
 	f := fileOf(name, &st)
@@ -304,10 +306,12 @@ func (n *notes) add(remark, name string) {
 		return
 	}
 	if n.count == nil {
-		n.first, n.count = map[string]string{}, map[string]int{}
+		n.first = map[string]string{}
+		n.count = map[string]int{}
 	}
 	if n.count[remark]++; n.count[remark] == 1 {
-		n.remarks, n.first[remark] = append(n.remarks, remark), name
+		n.remarks = append(n.remarks, remark)
+		n.first[remark] = name
 	}
 }
 

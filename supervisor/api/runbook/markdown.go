@@ -88,9 +88,13 @@ func spans(text, linkPrefix string) []span {
 	var all []span
 	for _, found := range markup.FindAllStringSubmatch(text, -1) {
 		before, after, _ := strings.Cut(text, found[0])
-		all, text = append(all, span{Text: before}), after
+		all = append(all, span{Text: before})
+		text = after
 
-		code, strong, label, target := found[1], found[2], found[3], found[4]
+		code := found[1]
+		strong := found[2]
+		label := found[3]
+		target := found[4]
 		file, anchor, _ := strings.Cut(target, "#")
 		switch {
 		case code != "":

@@ -156,7 +156,8 @@ func (e Endpoint) span(values url.Values) (q exchange.RecordedQuery, err error) 
 	if steps > maxPoints {
 		return q, invalid(fmt.Sprintf("use a step of %s or more", stepFor(to.Sub(from), maxPoints)), "step %s produces %d points; the maximum is %d", q.Step, steps, maxPoints)
 	}
-	q.From, q.Steps = time.Unix(begin, 0).UTC(), int(max(1, steps))
+	q.From = time.Unix(begin, 0).UTC()
+	q.Steps = int(max(1, steps))
 	return q, nil
 }
 

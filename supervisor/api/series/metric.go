@@ -77,7 +77,8 @@ func column(c exchange.Column) func(exchange.Recording, int) exchange.Figure {
 
 // either reads a column, or former in the steps from before the column existed.
 func either(c, former exchange.Column) func(exchange.Recording, int) exchange.Figure {
-	first, second := column(c), column(former)
+	first := column(c)
+	second := column(former)
 	return func(r exchange.Recording, step int) exchange.Figure {
 		if f := first(r, step); f.Known() {
 			return f
@@ -88,7 +89,8 @@ func either(c, former exchange.Column) func(exchange.Recording, int) exchange.Fi
 
 // mean averages a column over the sampled instances.
 func mean(c exchange.Column) func(exchange.Recording, int) exchange.Figure {
-	sum, count := column(c), column(exchange.ColumnMeasured)
+	sum := column(c)
+	count := column(exchange.ColumnMeasured)
 	return func(r exchange.Recording, step int) exchange.Figure {
 		n := count(r, step)
 		if !n.Known() || n <= 0 {

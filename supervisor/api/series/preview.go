@@ -46,7 +46,8 @@ type previewer struct {
 }
 
 func (p previewer) preview(r *http.Request) (any, error) {
-	ctx, values := r.Context(), r.URL.Query()
+	ctx := r.Context()
+	values := r.URL.Query()
 	s, err := p.simulable(r.PathValue("service"))
 	if err != nil {
 		return nil, err
@@ -142,7 +143,8 @@ func (e Endpoint) load(ctx context.Context, s state.Service, query url.Values) (
 	}
 	if decided != nil {
 		d := decided.Decision
-		l.TimeToServe, l.FullAt = cmp.Or(d.TimeToStart, d.TimeToServe), d.Measures[autoscale.CPU].Cores
+		l.TimeToServe = cmp.Or(d.TimeToStart, d.TimeToServe)
+		l.FullAt = d.Measures[autoscale.CPU].Cores
 	}
 	return l, recorded, nil
 }
@@ -153,7 +155,8 @@ func means(values []float64, size int) (out []exchange.Figure) {
 		var sum, known float64
 		for _, x := range group {
 			if exchange.Figure(x).Known() {
-				sum, known = sum+x, known+1
+				sum = sum + x
+				known = known + 1
 			}
 		}
 		// Without a known value, the result is NaN, which means unknown.

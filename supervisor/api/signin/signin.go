@@ -98,7 +98,8 @@ func (d *Desk) Forget(key string) {
 func (d *Desk) ForgetAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.codes, d.keys = nil, nil
+	d.codes = nil
+	d.keys = nil
 }
 
 // secrets is keyed by the hash of each secret. Looking up by hash prevents timing
@@ -115,7 +116,8 @@ func (s *secrets) issue(g Grant, now time.Time, ttl time.Duration) (string, time
 		*s = secrets{}
 	}
 	s.makeRoom(g.Name, now)
-	text, expires := rand.Text(), now.Add(ttl)
+	text := rand.Text()
+	expires := now.Add(ttl)
 	if !g.NotAfter.IsZero() && g.NotAfter.Before(expires) {
 		expires = g.NotAfter
 	}

@@ -23,7 +23,8 @@ func edit(text []byte, path []string, f change) ([]byte, error) {
 	if err := yaml.Unmarshal(text, &doc); err != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.MappingNode {
 		return nil, fmt.Errorf("%s %w: the file is not a mapping", strings.Join(path, "."), compose.ErrCannotEdit)
 	}
-	in, whole := doc.Content[0], path
+	in := doc.Content[0]
+	whole := path
 	if !isBlock(in) {
 		return encode(changed(in, path, f))
 	}
@@ -33,7 +34,8 @@ func edit(text []byte, path []string, f change) ([]byte, error) {
 		if key, v := in.Content[i], in.Content[i+1]; v.Anchor != "" {
 			return edit(nestAnchor(lines, key, v), whole, f)
 		}
-		in, path = in.Content[i+1], path[1:]
+		in = in.Content[i+1]
+		path = path[1:]
 	}
 	if i := own(in, path[0]); i >= 0 {
 		if alias := aliasInto(&doc, in.Content[i+1]); alias != nil {
@@ -49,9 +51,12 @@ func edit(text []byte, path []string, f change) ([]byte, error) {
 
 // rewrite replaces or inserts the entry path[0] of a block mapping.
 func rewrite(lines [][]byte, in *yaml.Node, path []string, f change) ([]byte, error) {
-	first, last, comment := in.Content[0].Line-1, in.Content[0].Line-1, ""
+	first := in.Content[0].Line - 1
+	last := in.Content[0].Line - 1
+	comment := ""
 	if i := own(in, path[0]); i >= 0 {
-		first, comment = in.Content[i].Line-1, in.Content[i].LineComment
+		first = in.Content[i].Line - 1
+		comment = in.Content[i].LineComment
 		last = entryEnd(lines, first, in.Content[i].Column-1)
 	}
 	var entry []byte
@@ -109,7 +114,8 @@ func find(n *yaml.Node, is func(*yaml.Node) bool) *yaml.Node {
 func inline(lines [][]byte, alias *yaml.Node) ([]byte, error) {
 	v := expanded(alias)
 	find(v, func(n *yaml.Node) bool {
-		n.HeadComment, n.LineComment = "", ""
+		n.HeadComment = ""
+		n.LineComment = ""
 		if n.Kind != yaml.ScalarNode {
 			n.Style |= yaml.FlowStyle
 		} else if n.ShortTag() == "!!str" {
@@ -209,7 +215,9 @@ func expanded(n *yaml.Node) *yaml.Node {
 		return expanded(n.Alias)
 	}
 	out := *n
-	out.Anchor, out.FootComment, out.Content = "", "", nil
+	out.Anchor = ""
+	out.FootComment = ""
+	out.Content = nil
 	if out.Tag == "!!merge" {
 		out.Tag = ""
 	}

@@ -43,17 +43,21 @@ type stage struct {
 
 // stage returns the stage of a Dockerfile that a build produces.
 func (d disk) stage(b compose.Build) stage {
-	text, ok := b.Inline, b.Inline != ""
+	text := b.Inline
+	ok := b.Inline != ""
 	if !ok {
 		text, _ = d.read(path.Join(b.Context, b.Dockerfile))
 	}
-	s, name, earlier := stage{found: true}, "", map[string]stage{}
+	s := stage{found: true}
+	name := ""
+	earlier := map[string]stage{}
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
 		if len(words) < 2 || strings.Contains(line, "--from=") {
 			continue
 		}
-		verb, args := strings.ToUpper(words[0]), words[1:]
+		verb := strings.ToUpper(words[0])
+		args := words[1:]
 		for len(args) > 1 && strings.HasPrefix(args[0], "--") {
 			args = args[1:]
 		}
@@ -61,7 +65,8 @@ func (d disk) stage(b compose.Build) stage {
 		case verb == "FROM" && name != "" && name == b.Target:
 			return s
 		case verb == "FROM":
-			earlier[name], name = s, ""
+			earlier[name] = s
+			name = ""
 			if s, ok = earlier[args[0]]; !ok {
 				s = stage{found: true, from: args[0]}
 			}

@@ -121,7 +121,8 @@ func (c *conversion) route() error {
 				return c.throughProxy(p)
 			}
 		}
-		s, err = named[0], nil
+		s = named[0]
+		err = nil
 	}
 	if err != nil {
 		return err

@@ -120,7 +120,8 @@ func (c *conversion) throughProxy(p ownProxy) error {
 		return nil
 	}
 	trial := *c
-	trial.Notes, trial.done = slices.Clone(c.Notes), maps.Clone(c.done)
+	trial.Notes = slices.Clone(c.Notes)
+	trial.done = maps.Clone(c.done)
 	if err := trial.replace(p); err != nil {
 		c.leave(p, err)
 		return nil
@@ -210,7 +211,8 @@ func (c *conversion) replace(p ownProxy) error {
 	})
 	c.retired = map[string]bool{}
 	for _, s := range retired {
-		c.done[s.Name], c.retired[s.Name] = true, true
+		c.done[s.Name] = true
+		c.retired[s.Name] = true
 		c.set(quotedList([]string{"replaced"}), "services", s.Name, "profiles")
 	}
 	if len(retired) > 0 {
@@ -295,7 +297,8 @@ func (c *conversion) translateSite(p ownProxy, from proxyconf.Site, sites map[st
 			in = site{hosts: from.Hosts, port: port, strip: r.Strip, headers: from.Headers, maxBody: p.config.MaxBody, readTimeout: p.config.ReadTimeout}
 		}
 		if r.Path == "" {
-			in.tls, in.files = from.TLS, files
+			in.tls = from.TLS
+			in.files = files
 		} else if !seen || in.paths != nil {
 			in.paths = append(in.paths, r.Path)
 		}

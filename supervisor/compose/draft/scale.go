@@ -124,8 +124,11 @@ func (c *conversion) share(s service) {
 			item := items.Content[i]
 			if item.Kind == yaml.ScalarNode {
 				source := *item
-				source.Value, source.Style, source.LineComment = item.Value[:strings.LastIndex(item.Value, ":"+m.Target)], yaml.DoubleQuotedStyle, ""
-				source.HeadComment, item = "", mapping()
+				source.Value = item.Value[:strings.LastIndex(item.Value, ":"+m.Target)]
+				source.Style = yaml.DoubleQuotedStyle
+				source.LineComment = ""
+				source.HeadComment = ""
+				item = mapping()
 				with(with(with(item, "type", scalar("bind")), "source", &source), "target", quoted(m.Target))
 				with(item, "bind", with(mapping(), "create_host_path", scalar("true")))
 			}

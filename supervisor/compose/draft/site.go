@@ -139,7 +139,8 @@ func (in site) routing(v *yaml.Node) {
 	if in.strip {
 		with(v, "strip_prefix", scalar("true"))
 	}
-	files, headers := &yaml.Node{Kind: yaml.SequenceNode}, &yaml.Node{Kind: yaml.MappingNode}
+	files := &yaml.Node{Kind: yaml.SequenceNode}
+	headers := &yaml.Node{Kind: yaml.MappingNode}
 	for _, f := range in.files {
 		files.Content = append(files.Content, with(with(mapping(), "path", quoted(f.Path)), "dir", quoted(f.Dir)))
 	}

@@ -127,11 +127,14 @@ type watch struct {
 // content determines whether there was a change.
 func (w *watch) run(ctx context.Context, events <-chan fsnotify.Event, failures <-chan error) error {
 	w.files = []string{w.abs}
-	quiet, limit, poll := stopped(), stopped(), time.NewTimer(0)
+	quiet := stopped()
+	limit := stopped()
+	poll := time.NewTimer(0)
 	defer quiet.Stop()
 	defer limit.Stop()
 	defer poll.Stop()
-	waiting, patient := false, false
+	waiting := false
+	patient := false
 	soon := func() {
 		quiet.Reset(w.pace.quiet)
 		if !waiting {
@@ -328,7 +331,8 @@ func (w *watch) updateWatches() {
 	for _, name := range w.extra {
 		dir, err := filepath.EvalSymlinks(name)
 		if info, statErr := os.Stat(dir); err == nil && statErr == nil && info.IsDir() {
-			w.listed[dir], dirs[dir] = true, true
+			w.listed[dir] = true
+			dirs[dir] = true
 		}
 	}
 	w.writers.watch(dirs)

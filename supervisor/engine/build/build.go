@@ -180,7 +180,8 @@ func locate(dir, recipe string) (inside string, text []byte, err error) {
 	if errors.Is(err, fs.ErrNotExist) && filepath.Base(recipe) == "Dockerfile" {
 		// BuildKit also accepts the default name in lowercase.
 		if lowercase, failed := filepath.EvalSymlinks(filepath.Join(filepath.Dir(recipe), "dockerfile")); failed == nil {
-			target, err = lowercase, nil
+			target = lowercase
+			err = nil
 		}
 	}
 	if err != nil {

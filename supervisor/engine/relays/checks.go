@@ -110,7 +110,9 @@ func (c Checks) Listen(ctx context.Context, gateway netip.AddrPort, use func(ins
 			return err
 		}
 		h := c.spec(image, "--accept", checkLifetime.String(), "--listen", ":"+instancePort.Port()+",:"+servicePort.Port())
-		h.Network, h.Ports, h.Config.ExposedPorts = externalNetwork, ports, nat.PortSet{instancePort: {}, servicePort: {}}
+		h.Network = externalNetwork
+		h.Ports = ports
+		h.Config.ExposedPorts = nat.PortSet{instancePort: {}, servicePort: {}}
 		return withContainer(ctx, api, h, func(id string) error {
 			if err := api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
 				return fmt.Errorf("start it: %w", err)

@@ -56,7 +56,8 @@ func (e sidecars) Start(ctx context.Context, s sidecar.Spec) error {
 			return err
 		}
 		if s.Image != "" {
-			h.Config.Image, h.Config.Entrypoint = s.Image, s.Command
+			h.Config.Image = s.Image
+			h.Config.Entrypoint = s.Command
 		}
 		return launch(ctx, api, h, nil)
 	})
@@ -85,7 +86,8 @@ func (e sidecars) translate(s sidecar.Spec) helper.Spec {
 		h.Network = externalNetwork
 	case s.Inside != "":
 		// The other container is not running yet when Docker restarts its containers.
-		h.Network, h.Restart = container.NetworkMode("container:"+s.Inside), false
+		h.Network = container.NetworkMode("container:" + s.Inside)
+		h.Restart = false
 	}
 	for _, m := range s.Mounts {
 		h.Mounts = append(h.Mounts, mount.Mount{Type: mount.TypeBind, Source: m.Source, Target: m.Target, ReadOnly: m.ReadOnly})

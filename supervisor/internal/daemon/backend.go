@@ -68,7 +68,9 @@ func (s *Daemon) pullOverview() images.Overview {
 // Local implements api.HostBackend.
 func (s *Daemon) Local() api.Local {
 	n := s.node
-	round, own, lastRound := n.Round(), n.OwnHealth(), n.LastRound()
+	round := n.Round()
+	own := n.OwnHealth()
+	lastRound := n.LastRound()
 	if !lastRound.IsZero() {
 		// The API reports times by the cluster clock.
 		lastRound = s.replica.Now().Add(-time.Since(lastRound))

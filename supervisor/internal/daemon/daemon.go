@@ -276,7 +276,8 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 		Host: o.Host, Cluster: s.replica, Engine: s.engine, History: s.history, Machine: s.health.MachineUse,
 		Log: o.Log.With("part", "disks"),
 	}
-	own, responses := s.relays(), &served.Counter{Logs: traffic, Current: s.replica.Current}
+	own := s.relays()
+	responses := &served.Counter{Logs: traffic, Current: s.replica.Current}
 	s.data = engine.NewData(s.engine, own.Image)
 	parts := node.Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
@@ -411,7 +412,9 @@ func (s *Daemon) Run(ctx context.Context) error {
 func (s *Daemon) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
 	services := s.node.Services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
-	services.History, services.Project, services.Checks = s.history, s.project.host, s.checks
+	services.History = s.history
+	services.Project = s.project.host
+	services.Checks = s.checks
 	services.Registry = registry{s}
 	services.Migrations = s.sandbox
 	services.SavedLogs = instances.All{Host: s.options.Host, Local: s.instances()}

@@ -29,6 +29,7 @@ type projectBackend struct {
 // DeployerFor implements api.ProjectBackend.
 func (b projectBackend) DeployerFor(target state.DeployTarget) api.Deployer {
 	scoped := b.Releases.In(target)
-	b.releaseBackend.Releases, b.previewBackend.releases = scoped, scoped
+	b.releaseBackend.Releases = scoped
+	b.previewBackend.releases = scoped
 	return b
 }

@@ -119,7 +119,8 @@ func compareService(name string, from, to state.Spec) (s Service, differs bool, 
 	old, had := from.Services[name]
 	now, has := to.Services[name]
 	s = Service{Name: name, Change: Changed}
-	s.Variables, s.Files = compare(variables(old), variables(now)), compare(files(old), files(now))
+	s.Variables = compare(variables(old), variables(now))
+	s.Files = compare(files(old), files(now))
 	s.Storage = compare(storage(old), storage(now))
 	if old.Container.Image != now.Container.Image {
 		s.Image = &Pair{old.Container.Image, now.Container.Image}
@@ -129,7 +130,9 @@ func compareService(name string, from, to state.Spec) (s Service, differs bool, 
 		s.Change = Added
 		return s, true, nil
 	case !has:
-		s.Change, s.Variables, s.Files = Removed, Names{}, Names{}
+		s.Change = Removed
+		s.Variables = Names{}
+		s.Files = Names{}
 		if old.Job == nil {
 			s.Downtime = DowntimeRemoved
 		}

@@ -109,7 +109,8 @@ func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) 
 
 // PoolWarnings announces the machines that the change to a spec orders or deletes, or may lose track of.
 func PoolWarnings(c state.Cluster, next state.Spec) (warnings []string) {
-	was, now := cmp.Or(c.Spec.HostPool, &state.HostPool{}), cmp.Or(next.HostPool, &state.HostPool{})
+	was := cmp.Or(c.Spec.HostPool, &state.HostPool{})
+	now := cmp.Or(next.HostPool, &state.HostPool{})
 	machines := 0
 	for m := range c.Machines.Values() {
 		if m.Phase != state.MachineDeleting {
@@ -135,7 +136,8 @@ func (s *Service) count(c, next state.Cluster) {
 		return
 	}
 	var n Instances
-	running, serving := 0, 0
+	running := 0
+	serving := 0
 	for i := range c.Replicas(s.Name) {
 		if !i.Active() {
 			continue
@@ -154,10 +156,12 @@ func (s *Service) count(c, next state.Cluster) {
 	}
 	scale, _ := next.Scales.Get(s.Name)
 	wanted := scale.Wanted()
-	n.Start, n.Stop = max(0, wanted-running), max(0, running-wanted)
+	n.Start = max(0, wanted-running)
+	n.Stop = max(0, running-wanted)
 	n.Replace = min(n.Replace, wanted)
 	n.Resize = min(n.Resize, wanted-n.Replace)
-	s.Instances, s.Downtime = &n, ""
+	s.Instances = &n
+	s.Downtime = ""
 	switch {
 	case serving == 0:
 	case s.Change == Removed:

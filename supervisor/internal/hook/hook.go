@@ -27,7 +27,8 @@ func Run(ctx context.Context, program []string) (output string, err error) {
 	defer cancel()
 	var out excerpt.TailWriter
 	cmd := command(ctx, program)
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	err = run(ctx, cmd)
 	return strings.TrimSpace(out.String()), err
 }
@@ -38,7 +39,9 @@ func Output(ctx context.Context, program []string, input []byte) (stdout, stderr
 	var out boundedBuffer
 	var messages excerpt.TailWriter
 	cmd := command(ctx, program)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &out, &messages
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stdout = &out
+	cmd.Stderr = &messages
 	err = run(ctx, cmd)
 	if out.exceeded {
 		err = errTooLong

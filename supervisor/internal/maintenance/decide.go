@@ -83,7 +83,8 @@ func limit(c state.Cluster) time.Duration {
 
 // schedule keeps the next window up to date, and starts a round in it. A window in which no daemon ran is skipped.
 func schedule(v problems.View) []state.Command {
-	c, m := v.Cluster, v.Cluster.Maintenance
+	c := v.Cluster
+	m := v.Cluster.Maintenance
 	var next state.ScheduleMaintenance
 	var afterGap time.Time
 	if s := c.Spec.Maintenance; s != nil && s.Schedule != "" {
@@ -108,7 +109,8 @@ func schedule(v problems.View) []state.Command {
 
 // Waiting returns what the current phase waits for. It returns "" if the leader can end the phase.
 func Waiting(v problems.View) string {
-	c, m := v.Cluster, v.Cluster.Maintenance
+	c := v.Cluster
+	m := v.Cluster.Maintenance
 	h, _ := c.Hosts.Get(m.Host())
 	switch m.Phase {
 	case state.MaintenanceWaiting:

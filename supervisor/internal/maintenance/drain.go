@@ -66,7 +66,8 @@ func stays(all []Stay, service string) bool {
 
 // lacksMemory returns why the other hosts cannot take a host's instances, or "".
 func lacksMemory(c state.Cluster, host string) string {
-	rooms, staying := plan.RoomsOf(c), Staying(c, host)
+	rooms := plan.RoomsOf(c)
+	staying := Staying(c, host)
 	if delete(rooms, host); c.Spec.HostPool != nil || len(rooms) == 0 {
 		return ""
 	}
@@ -98,7 +99,8 @@ func Unsafe(v problems.View, h state.Host) string {
 
 // unmoved returns the instances that have yet to leave a host, or "".
 func unmoved(v problems.View, h state.Host) string {
-	c, staying := v.Cluster, Staying(v.Cluster, h.Name)
+	c := v.Cluster
+	staying := Staying(v.Cluster, h.Name)
 	var left []string
 	reason := ""
 	for _, i := range c.OnHost(h.Name) {
@@ -111,7 +113,8 @@ func unmoved(v problems.View, h state.Host) string {
 		case i.Active() && pending != "" && c.InPreview(i.Service):
 			// A preview does not hold up the host.
 		default:
-			left, reason = append(left, i.Name), cmp.Or(reason, pending)
+			left = append(left, i.Name)
+			reason = cmp.Or(reason, pending)
 		}
 	}
 	if len(left) == 0 {
@@ -169,7 +172,8 @@ func interrupted(v problems.View, host string) string {
 
 // cachedAddress returns why clients may still be sent to a host although other hosts could serve them, or "".
 func cachedAddress(v problems.View, h state.Host) string {
-	a, p := v.Cluster.Spec.PublicAddress, v.Cluster.Publication
+	a := v.Cluster.Spec.PublicAddress
+	p := v.Cluster.Publication
 	switch {
 	case a == nil || !h.Draining || HasOnlyAddress(v.Cluster, h.Name):
 		return ""

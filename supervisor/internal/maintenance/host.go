@@ -65,7 +65,8 @@ func (h Host) Run(ctx context.Context) error {
 		self, _ := c.Hosts.Get(h.Name)
 		var next <-chan time.Time
 		if c.Maintenance.Holds(h.Name) || self.AutoResume || self.Reboot.InProgress() {
-			changed, next = nil, tick.Next(time.Second)
+			changed = nil
+			next = tick.Next(time.Second)
 		}
 		if next != nil && current {
 			if err := h.step(ctx, c, self); err != nil && ctx.Err() == nil && !errors.Is(err, state.ErrRefused) {
@@ -82,7 +83,8 @@ func (h Host) Run(ctx context.Context) error {
 }
 
 func (h Host) step(ctx context.Context, c state.Cluster, self state.Host) error {
-	m, boot := c.Maintenance, h.System.Facts().Boot
+	m := c.Maintenance
+	boot := h.System.Facts().Boot
 	end := state.AdvanceMaintenance{ID: m.ID, Host: h.Name, Phase: m.Phase}
 	switch held := m.Holds(h.Name); {
 	case held && m.Phase == state.MaintenanceRebooting && m.Boot == boot:
@@ -122,7 +124,8 @@ const maxError = 300
 
 // update starts the update command if necessary, and returns its status.
 func (h Host) update(ctx context.Context, c state.Cluster) (Update, error) {
-	id, settings := c.Maintenance.ID, c.Spec.Maintenance
+	id := c.Maintenance.ID
+	settings := c.Spec.Maintenance
 	u, err := h.System.Update(ctx, id)
 	if err != nil || u.Started || settings == nil || len(settings.Exec) == 0 {
 		return u, err

@@ -47,7 +47,8 @@ func (l Leader) Lead(ctx context.Context) error {
 		c, changed := l.Cluster.Current()
 		var next <-chan time.Time
 		if m := c.Maintenance; c.Spec.Maintenance != nil || m.Phase != "" || !m.Next.IsZero() {
-			changed, next = nil, tick.Next(time.Second)
+			changed = nil
+			next = tick.Next(time.Second)
 			if time.Since(began) >= reportTime {
 				l.step(ctx, c)
 			}

@@ -58,7 +58,8 @@ func stake(c state.Cluster, host string) int {
 // predecessors counts the databases for which one of the remaining hosts should come before a host.
 func predecessors(c state.Cluster, host string, left []string) (n int) {
 	for p := range c.Pairs.Values() {
-		first, second := p.Standby.Host, p.Primary
+		first := p.Standby.Host
+		second := p.Primary
 		a, _ := c.Archives.Get(p.Service)
 		if slices.ContainsFunc(a.Chains, func(h state.Chain) bool { return h.Open() && h.Receiver == p.Standby.Host }) {
 			first, second = second, first

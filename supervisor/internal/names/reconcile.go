@@ -95,9 +95,11 @@ func (v view) shouldBalance(service string, here []state.Instance, neighbors map
 		i := &here[k]
 		comes := i.Phase == state.Assigned && !i.IsAdopted()
 		if i.Service == service {
-			own, ownChanges = true, ownChanges || comes || i.Phase == state.Draining || i.Phase == state.Failed
+			own = true
+			ownChanges = ownChanges || comes || i.Phase == state.Draining || i.Phase == state.Failed
 		} else if neighbors[i.Service] {
-			clients, clientComes = true, clientComes || comes
+			clients = true
+			clientComes = clientComes || comes
 		}
 	}
 	if exists {

@@ -85,7 +85,8 @@ func best(members []member, eligible func(member) bool) (targets []vip.Target) {
 // port in the ephemeral range was probably chosen at random if the members share another port.
 func awaitsSuccessor(members []member, old member, port int) bool {
 	const firstEphemeral = 32768
-	ready, listens := false, false
+	ready := false
+	listens := false
 	for _, m := range members {
 		ready = ready || m.expected
 		if m.rank < draining {
@@ -126,7 +127,8 @@ func (n *Names) members(ctx context.Context, v view, service string) (all []memb
 	if p, ok := n.Relays.Proxy(ctx, service); ok {
 		m := member{target: p.Addresses, ports: p.Ports, remote: max(1, p.Reachable)}
 		if p.Reachable == 0 {
-			m.rank, m.expected = holding, p.Instances > 0
+			m.rank = holding
+			m.expected = p.Instances > 0
 		}
 		all = append(all, m)
 	}
@@ -186,7 +188,10 @@ func (n *Names) route(ctx context.Context, b *balancer) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err == nil {
-		b.addresses, b.config, b.confirmed, b.failing = addresses, config, time.Now(), time.Time{}
+		b.addresses = addresses
+		b.config = config
+		b.confirmed = time.Now()
+		b.failing = time.Time{}
 	} else if b.failing.IsZero() {
 		b.failing = time.Now()
 	}
@@ -218,7 +223,8 @@ type portEntry struct {
 // less often as the container ages.
 func (n *Names) portsOf(l Local, fresh bool) []int {
 	const longest = 10 * time.Second
-	c, now := &n.ports, time.Now()
+	c := &n.ports
+	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[l.PID]

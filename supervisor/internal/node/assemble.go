@@ -165,7 +165,8 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o := *p.Tasks
 		o.Host, o.Cluster, o.Peers, o.Log = host, n.Cluster, p.Peers, part("tasks")
 		if n.Certs != nil {
-			o.Signer, o.Secret = backupSigner(n.Certs), n.Certs.Derive
+			o.Signer = backupSigner(n.Certs)
+			o.Secret = n.Certs.Derive
 		}
 		if n.Network != nil {
 			o.Links = n.Network.Settle
@@ -224,7 +225,8 @@ func (n *Node) newSync(p Parts) *specsync.Sync {
 	s := specsync.New(p.Self.Name, n.Cluster, p.File, p.Logger.With("part", "specsync"))
 	s.Project = p.Project
 	if n.Releases != nil {
-		s.CheckVersions, s.CheckMounts = n.Releases.CheckVersions, n.Releases.CheckMounts
+		s.CheckVersions = n.Releases.CheckVersions
+		s.CheckMounts = n.Releases.CheckMounts
 		s.Pin = func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec {
 			return n.Releases.Pin(ctx, c, spec, func(string) bool { return false })
 		}
@@ -244,7 +246,8 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	}
 	o.Work, _ = p.Sampler.(agent.WorkReader)
 	if p.Logs != nil {
-		o.SaveLog, o.SaveStoppedLog = p.Logs.SaveFailed, p.Logs.SaveStopped
+		o.SaveLog = p.Logs.SaveFailed
+		o.SaveStoppedLog = p.Logs.SaveStopped
 	}
 	if p.Peers != nil {
 		o.Ping = func(ctx context.Context, h state.Host) error {
@@ -260,7 +263,8 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	}
 	runtime := ordered.Engine{Engine: p.Engine, Connected: n.Cluster.Connected, Log: log}
 	if n.names != nil {
-		runtime.Names, o.Leave = n.names, n.names.Leave
+		runtime.Names = n.names
+		o.Leave = n.names.Leave
 	}
 	if n.Network != nil {
 		runtime.Network = n.Network

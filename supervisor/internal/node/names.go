@@ -34,7 +34,8 @@ func (n *Node) assembleNames(p Parts) {
 	}
 	o := *p.Names
 	o.Host, o.Cluster, o.Prepare, o.Log = p.Self.Name, n.Cluster, p.Engine.Prepare, p.Logger.With("part", "names")
-	o.Containers, o.Relays = n.namedContainers, relayStatus{n.Network}
+	o.Containers = n.namedContainers
+	o.Relays = relayStatus{n.Network}
 	n.names = names.New(o)
 	n.AddLoop(n.names.Run)
 }

@@ -45,8 +45,13 @@ func (n *Node) assembleArchiver(p Parts) {
 	}
 	o := *p.Archiver
 	o.Host, o.Cluster, o.Log = p.Self.Name, n.Cluster, p.Logger.With("part", "archiver")
-	o.Containers, o.FetchImage, o.Target, o.Signer = n.Tasks.Containers, n.Tasks.FetchImage, n.Tasks.Target, n.Tasks.Signer
-	o.SocketDir, o.Derive, o.Machine = n.tunnels.Dir, n.Certs.Derive, n.Tasks.Machine
+	o.Containers = n.Tasks.Containers
+	o.FetchImage = n.Tasks.FetchImage
+	o.Target = n.Tasks.Target
+	o.Signer = n.Tasks.Signer
+	o.SocketDir = n.tunnels.Dir
+	o.Derive = n.Certs.Derive
+	o.Machine = n.Tasks.Machine
 	n.archiver = pitr.New(o)
 	n.AddLoop(n.archiver.Run)
 }
@@ -58,7 +63,8 @@ func (n *Node) assemblePairs(p Parts) {
 	}
 	o := *p.Pairs
 	o.Host, o.Cluster, o.Log = p.Self.Name, n.Cluster, p.Logger.With("part", "standby")
-	o.Containers, o.TunnelDir = n.tunnels.Containers, n.tunnels.Dir
+	o.Containers = n.tunnels.Containers
+	o.TunnelDir = n.tunnels.Dir
 	n.pairs = standby.New(o)
 	n.AddLoop(n.pairs.Run)
 }

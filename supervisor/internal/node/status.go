@@ -83,7 +83,8 @@ func (n *Node) Symptoms() problems.View {
 // LastRound returns the time of this host's latest observation or planning
 // round.
 func (n *Node) LastRound() time.Time {
-	round, observed := n.Leader.LastRound(), n.Observer.LastRound()
+	round := n.Leader.LastRound()
+	observed := n.Observer.LastRound()
 	if observed.After(round) {
 		return observed
 	}
@@ -97,7 +98,8 @@ const stuckAfter = 20 * time.Second
 // Alive returns an error if this host's loop, or the planning loop while this
 // host is the leader, is not making progress.
 func (n *Node) Alive() error {
-	observed, round := n.Observer.LastRound(), n.Leader.LastRound()
+	observed := n.Observer.LastRound()
+	round := n.Leader.LastRound()
 	if round.IsZero() {
 		return recent("host check", observed)
 	}

@@ -59,7 +59,8 @@ func (m Manager) Claim(ctx context.Context) error {
 			if err := m.Cluster.Propose(ctx, m.claim()); err != nil && ctx.Err() == nil {
 				m.Logger.WarnContext(ctx, "cannot record this host's fingerprint, retrying", "err", err)
 			}
-			changed, retry = nil, time.After(firstRetry)
+			changed = nil
+			retry = time.After(firstRetry)
 		}
 		select {
 		case <-ctx.Done():

@@ -199,7 +199,9 @@ func (t *term) watchHost(ctx context.Context, m state.Machine, p *progress) stat
 		return nil
 	}
 	if !p.drainAt.Equal(m.PhaseAt) {
-		p.handOver, p.drainAt, p.drainedAt = call{}, m.PhaseAt, t.now
+		p.handOver = call{}
+		p.drainAt = m.PhaseAt
+		p.drainedAt = t.now
 	}
 	switch {
 	case m.Rehearsal || p.handOver.succeeded():

@@ -98,7 +98,8 @@ func (t *term) checkHost(ctx context.Context, m state.Machine, p *progress) stat
 		return nil
 	}
 	if p.checking != next && !p.check.running {
-		p.check, p.checking = call{}, next
+		p.check = call{}
+		p.checking = next
 	}
 	switch {
 	case p.check.succeeded():
@@ -106,7 +107,8 @@ func (t *term) checkHost(ctx context.Context, m state.Machine, p *progress) stat
 	case p.check.attempts >= checkAttempts:
 		return fail(p.check.err)
 	case p.check.due(t.now):
-		c, detail := t.c, ""
+		c := t.c
+		detail := ""
 		run := func(ctx context.Context) (err error) {
 			detail, err = t.Check(ctx, c, h, next)
 			return err

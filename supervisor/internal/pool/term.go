@@ -106,7 +106,8 @@ func (t *term) start(ctx context.Context, k *call, what string, run func(context
 // withProvider binds f to the provider of the current step. If a rollback has restored a token that the provider
 // rejects, f gets the newer token. The restored token comes first, because the rollback may have undone a wrong one.
 func (t *term) withProvider(f func(context.Context, Provider) error) func(context.Context) error {
-	spec, owner := t.c.PoolSpec(), t.c.Pool.Owner(t.c.ID)
+	spec := t.c.PoolSpec()
+	owner := t.c.Pool.Owner(t.c.ID)
 	newer, hasNewer := withNewestToken(t.c)
 	with := func(ctx context.Context, spec state.Spec) error {
 		p, err := t.Open(spec, owner)
@@ -139,9 +140,11 @@ func withNewestToken(c state.Cluster) (spec state.Spec, ok bool) {
 	if newest == nil || newest.Hetzner == nil || spec.HostPool.Hetzner == nil || !newest.SameProvider(*spec.HostPool) {
 		return spec, false
 	}
-	pool, hetzner := *spec.HostPool, *spec.HostPool.Hetzner
+	pool := *spec.HostPool
+	hetzner := *spec.HostPool.Hetzner
 	hetzner.TokenFile, pool.Hetzner = newest.Hetzner.TokenFile, &hetzner
-	spec.HostPool, spec.Inputs = &pool, r.Spec.Inputs
+	spec.HostPool = &pool
+	spec.Inputs = r.Spec.Inputs
 	return spec, true
 }
 
@@ -151,7 +154,8 @@ func (t *term) step(ctx context.Context, c state.Cluster) error {
 	t.now = t.Cluster.Now()
 	if c.Spec.Revision != t.c.Spec.Revision {
 		// A list that this step starts counts as later.
-		t.revisedAt, t.list.attempts = t.now.Add(-time.Nanosecond), 0
+		t.revisedAt = t.now.Add(-time.Nanosecond)
+		t.list.attempts = 0
 	}
 	t.c, t.listDue, t.problem = c, t.listedAt.Add(listEvery), nil
 	t.track(ctx)
@@ -251,6 +255,8 @@ func (t *term) startList(ctx context.Context) {
 				listed[name] = cmp.Or(t.listed[name], started)
 			}
 		}
-		t.listed, t.listedAt, t.list.attempts = listed, started, 0
+		t.listed = listed
+		t.listedAt = started
+		t.list.attempts = 0
 	})
 }

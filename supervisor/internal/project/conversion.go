@@ -51,7 +51,8 @@ func isWritable(spec state.Spec, path string) bool {
 // A rollback stores the directory again, but must leave what they wrote.
 func (h *Host) holdsData(c state.Cluster, path string) bool {
 	root := h.rootOf(directoriesOf(c.Spec), h.name(path))
-	stored, written := c.Spec.Revision, uint64(0)
+	stored := c.Spec.Revision
+	written := uint64(0)
 	for r := range c.Releases.Values() {
 		if h.rootOf(directoriesOf(r.Spec), root) != "" {
 			stored = min(stored, r.Revision)

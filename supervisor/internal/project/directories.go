@@ -213,7 +213,8 @@ func (f *follower) removeExtra(path string, e entry) error {
 // writeDirectory writes the copy of a stored directory, and returns its path.
 func (k *Copies) writeDirectory(in state.Inputs, root state.InputFile, name string) (string, error) {
 	outside := func(f state.InputFile) bool { return f.Name != root.Name && !strings.HasPrefix(f.Name, root.Name+"/") }
-	files, dirs := slices.DeleteFunc(slices.Clone(in.Files), outside), slices.DeleteFunc(slices.Clone(in.Directories), outside)
+	files := slices.DeleteFunc(slices.Clone(in.Files), outside)
+	dirs := slices.DeleteFunc(slices.Clone(in.Directories), outside)
 	parent := k.Dir
 	if slices.ContainsFunc(files, func(f state.InputFile) bool { return isProgram(f, f.Mode) }) {
 		parent = k.ProgramDir

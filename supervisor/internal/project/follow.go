@@ -76,7 +76,8 @@ func (h *Host) Follow(c state.Cluster) (conflicts []string, err error) {
 	}
 	f := &follower{Host: h, cluster: c, last: r, next: h.newRecord(c.Spec)}
 	if r.Revision == c.Spec.Revision {
-		f.next.Settings, f.next.Environ = r.Settings, r.Environ
+		f.next.Settings = r.Settings
+		f.next.Environ = r.Environ
 	}
 	var errs []error
 	for _, name := range names {
@@ -128,7 +129,8 @@ func (f *follower) follow(name string) error {
 	}
 	e := entry{stamp: disk.stamp, Kind: want.Kind, Given: permissionsOf(want.BundleFile), Created: was.Created}
 	// A cluster that was recovered from an older state lacks the content of later revisions.
-	e.Stored, e.Written = untouched && was.Stored && f.last.Revision <= f.next.Revision, untouched && was.Written
+	e.Stored = untouched && was.Stored && f.last.Revision <= f.next.Revision
+	e.Written = untouched && was.Written
 	defer func() { f.next.Files[name] = e }()
 	switch {
 	case member && f.holdsData(f.cluster, path):
@@ -298,7 +300,8 @@ func (h *Host) Edits(c state.Cluster) (string, error) {
 	}
 	removable := h.removable(c.Spec)
 	for _, name := range h.trackedNames(c.Spec) {
-		path, was := h.path(name), r.Files[name]
+		path := h.path(name)
+		was := r.Files[name]
 		disk := readDisk(path)
 		want, stored := c.Spec.Inputs.File(name)
 		switch {
@@ -309,7 +312,9 @@ func (h *Host) Edits(c state.Cluster) (string, error) {
 			if err := writeFile(path, want.Data, hostPermissions(want, diskFile{stamp: was.stamp})); err != nil {
 				return "", fmt.Errorf("restore %s: %w", path, err)
 			}
-			was.stamp, was.Stored, was.Written = writtenStamp(path, want.Data), true, true
+			was.stamp = writtenStamp(path, want.Data)
+			was.Stored = true
+			was.Written = true
 			r.Files = maps.Clone(r.Files)
 			r.Files[name] = was
 			if err := h.save(r); err != nil {

@@ -120,14 +120,16 @@ func readDisk(path string) diskFile {
 	}
 	f := diskFile{stamp: stamp{Perm: permissions{Mode: uint32(info.Mode().Perm())}}}
 	if sys, ok := info.Sys().(*syscall.Stat_t); ok {
-		f.Perm.UID, f.Perm.GID = int(sys.Uid), int(sys.Gid)
+		f.Perm.UID = int(sys.Uid)
+		f.Perm.GID = int(sys.Gid)
 	}
 	data, err := compose.ReadFile(path)
 	if err != nil {
 		f.Sum = fmt.Sprintf("%d bytes at %d", info.Size(), info.ModTime().UnixNano())
 		return f
 	}
-	f.Sum, f.data = checksum(data), append([]byte{}, data...)
+	f.Sum = checksum(data)
+	f.data = append([]byte{}, data...)
 	return f
 }
 

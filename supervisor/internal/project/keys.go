@@ -128,9 +128,11 @@ func (k *Keys) Shared(ctx context.Context) (string, error) {
 func (k *Keys) holders(ctx context.Context, c state.Cluster) (most bool, lacking []string) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	all, have := 1, 1
+	all := 1
+	have := 1
 	if c.InPool(k.Host) {
-		all, have = 0, 0
+		all = 0
+		have = 0
 	}
 	for _, h := range c.PermanentHosts() {
 		if k.Peers == nil || h.Name == k.Host || h.Peer == "" || h.IsLost() {

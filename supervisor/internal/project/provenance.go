@@ -174,7 +174,8 @@ func (t *tracer) clustersCopy(name string) []byte {
 	if !within(t.path(name), t.dir) && t.sendsDirectory(t.bundle, filepath.Dir(t.path(name))) {
 		return nil
 	}
-	disk, was := readDisk(t.path(name)), t.record.Files[name]
+	disk := readDisk(t.path(name))
+	was := t.record.Files[name]
 	if was.Stored && was.Written && was.stamp == disk.stamp {
 		return nil
 	}
@@ -269,7 +270,8 @@ func (t *tracer) set(s slot, p state.Provenance, id string, flags ...string) sta
 // fileProvenance returns the provenance of the cluster's values in a file, and of those that were removed.
 func (t *tracer) fileProvenance(name string, kind state.InputKind) map[slot]state.Provenance {
 	stored, isStored := t.cluster.Spec.Inputs.File(name)
-	active, now := map[slot]string{}, t.valuesOf(name, kind, t.clustersCopy(name))
+	active := map[slot]string{}
+	now := t.valuesOf(name, kind, t.clustersCopy(name))
 	if isStored {
 		active = t.valuesOf(name, kind, append([]byte{}, stored.Data...))
 	}
@@ -279,7 +281,8 @@ func (t *tracer) fileProvenance(name string, kind state.InputKind) map[slot]stat
 			slots = append(slots, s)
 		}
 	}
-	all, byHand := map[slot]state.Provenance{}, isStored && t.editedOnHost(stored)
+	all := map[slot]state.Provenance{}
+	byHand := isStored && t.editedOnHost(stored)
 	for _, s := range slots {
 		all[s] = t.current(s, now[s], active[s], byHand)
 	}
@@ -297,7 +300,8 @@ func (t *tracer) sent(name string) bool { return t.paths[t.path(name)] }
 
 // traceFile follows a file of the next revision. root is the stored directory that contains it, if any.
 func (t *tracer) traceFile(f state.InputFile, root string) {
-	all, values := t.fileProvenance(f.Name, f.Kind), t.valuesOf(f.Name, f.Kind, append([]byte{}, f.Data...))
+	all := t.fileProvenance(f.Name, f.Kind)
+	values := t.valuesOf(f.Name, f.Kind, append([]byte{}, f.Data...))
 	_, existed := t.cluster.Spec.Inputs.File(f.Name)
 	for s, id := range values {
 		if _, known := all[s]; known {
@@ -346,7 +350,9 @@ func (t *tracer) removed(in *state.Inputs) {
 
 // variable traces a variable that the next revision uses.
 func (t *tracer) variable(v state.Variable) {
-	s, id, inFile := slot{variable: v.Name}, t.id([]byte(v.Value)), t.dotEnv[v.Name]
+	s := slot{variable: v.Name}
+	id := t.id([]byte(v.Value))
+	inFile := t.dotEnv[v.Name]
 	var ofDaemon string
 	if value, set := variablesOf(t.file.Environ)[v.Name]; set {
 		ofDaemon = t.id([]byte(value))
@@ -421,7 +427,8 @@ func (t *tracer) rejection() error {
 		if t.fragments[c.slot] {
 			c.variable = "a line without a value"
 		}
-		names[c.why], flags = append(names[c.why], c.slot.String()), append(flags, "--overwrite "+c.flag)
+		names[c.why] = append(names[c.why], c.slot.String())
+		flags = append(flags, "--overwrite "+c.flag)
 	}
 	for _, why := range slices.Sorted(maps.Keys(names)) {
 		all := slices.Compact(slices.Sorted(slices.Values(names[why])))

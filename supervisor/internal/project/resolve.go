@@ -106,7 +106,8 @@ func (h *Host) hostSources(spec state.Spec, r record) sources {
 	}
 	s.overrides = spec.Inputs.Overrides
 	before, _ := spec.Inputs.File(".env")
-	was, is := dotEnvOf(before.Data), map[string]string{}
+	was := dotEnvOf(before.Data)
+	is := map[string]string{}
 	if f := s.files[h.path(".env")]; f != nil {
 		is = dotEnvOf(f.Data)
 	} else if _, hidden := s.files[h.path(".env")]; !hidden {
@@ -210,7 +211,8 @@ func checkFile(f state.BundleFile) error {
 
 // addBundle puts a client's files and variables in the place of the cluster's.
 func (h *Host) addBundle(s *sources, b state.Bundle, active state.Spec, r record) error {
-	s.environ, s.overrides = variablesOf(h.file.Environ), b.Overrides
+	s.environ = variablesOf(h.file.Environ)
+	s.overrides = b.Overrides
 	if active.Inputs != nil {
 		for _, v := range active.Inputs.Variables {
 			if v.Origin == state.OriginFile {
@@ -229,7 +231,8 @@ func (h *Host) addBundle(s *sources, b state.Bundle, active state.Spec, r record
 		}
 		s.files[path] = &f
 		if path == h.path(".env") {
-			s.environ, s.defaults = map[string]string{}, variablesOf(h.file.Environ)
+			s.environ = map[string]string{}
+			s.defaults = variablesOf(h.file.Environ)
 		}
 	}
 	maps.Copy(s.environ, b.Environment)
@@ -391,7 +394,8 @@ func (h *Host) Committed(revision uint64) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	// Follow must still write the files that this host lacks.
-	h.edited.Revision, h.followed = revision, false
+	h.edited.Revision = revision
+	h.followed = false
 	return h.save(h.edited)
 }
 
@@ -408,20 +412,25 @@ func (h *Host) WithImages(ctx context.Context, c state.Cluster, text []byte, ima
 // withImages returns the active spec with the text of parsed, and with its images if they are among images.
 func withImages(active, parsed state.Spec, images map[string]string) (state.Spec, error) {
 	spec := declared(active)
-	spec.Source, spec.Revision = parsed.Source, 0
+	spec.Source = parsed.Source
+	spec.Revision = 0
 	if spec.Inputs != nil {
 		spec.Inputs = new(*spec.Inputs)
 		spec.Inputs.Unstored = nil
 	}
 	for name, s := range spec.Services {
 		if k := &s.Container; k.Named != "" {
-			k.Image, k.Named, k.Digest = k.Named, "", ""
+			k.Image = k.Named
+			k.Named = ""
+			k.Digest = ""
 		}
 		now := parsed.Services[name]
-		s.PullPolicy, s.HasBuild = now.PullPolicy, now.HasBuild
+		s.PullPolicy = now.PullPolicy
+		s.HasBuild = now.HasBuild
 		// A service that extends a named one changes too.
 		if image := now.Container.Image; image != s.Container.Image && slices.Contains(slices.Collect(maps.Values(images)), image) {
-			s.Container.Image, s.Database = image, now.Database
+			s.Container.Image = image
+			s.Database = now.Database
 			if s.Backup != nil && now.Backup != nil {
 				s.Backup = new(*s.Backup)
 				s.Backup.Engine = now.Backup.Engine

@@ -43,7 +43,8 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 	}
 	fence := s.fence(c)
 	from := s.revisionSources(c.Spec)
-	from.visible, from.replaces = fence.visible, &c.Spec
+	from.visible = fence.visible
+	from.replaces = &c.Spec
 	if b != nil {
 		if err := cmp.Or(fence.checkBundle(*b), s.addBundle(&from, *b)); err != nil {
 			return state.Spec{}, nil, err

@@ -25,7 +25,8 @@ func (s Side) checkAccessRules(c state.Cluster, spec state.Spec) error {
 		return nil
 	}
 	_, owner := c.Declaration()
-	originals, copies := sitesOf(c.In(owner).Spec), sitesOf(spec)
+	originals := sitesOf(c.In(owner).Spec)
+	copies := sitesOf(spec)
 	for _, original := range slices.Sorted(maps.Keys(originals)) {
 		private, err := hasAccessRules(originals[original])
 		if err != nil {

@@ -70,7 +70,8 @@ func (e endpoint) id() string {
 
 func newEndpoint(name, address, port, database string) endpoint {
 	if host, own, err := net.SplitHostPort(address); err == nil {
-		address, port = host, own
+		address = host
+		port = own
 	}
 	return endpoint{name: name, host: strings.ToLower(strings.Trim(address, "[]. ")), port: port, database: database}
 }
@@ -78,7 +79,9 @@ func newEndpoint(name, address, port, database string) endpoint {
 // endpointsOf returns the external databases in the settings of a spec's containers. If mentions is set,
 // every other host with a port counts as a server.
 func endpointsOf(spec state.Spec, mentions bool) (all []endpoint) {
-	own, mapped, joinsOthers := map[string]bool{"": true, "localhost": true}, map[string]string{}, false
+	own := map[string]bool{"": true, "localhost": true}
+	mapped := map[string]string{}
+	joinsOthers := false
 	for _, n := range spec.Networks {
 		joinsOthers = joinsOthers || n.External
 	}

@@ -24,12 +24,15 @@ func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (w
 	if b != nil && b.Checkout != nil {
 		checkout = *b.Checkout
 	}
-	side, main := s.own.side, c.Main().Spec.Inputs
+	side := s.own.side
+	main := c.Main().Spec.Inputs
 	// The check confirms guesses, so a project token gets it only where unreviewed code runs.
 	if !side.Preview && side.Restricted && !hasDeployed(checkout.ID, main) && !hasDeployed(checkout.Person, main) {
 		return nil, nil
 	}
-	given, held, shared := s.valuesGiven(spec), s.valuesGiven(c.Spec), sharedValues(c)
+	given := s.valuesGiven(spec)
+	held := s.valuesGiven(c.Spec)
+	shared := sharedValues(c)
 	for _, other := range s.protected(c) {
 		owner := "project " + other.Scope()
 		if other.Scope() == "" {
@@ -111,9 +114,11 @@ func sharedValues(c state.Cluster) sensitiveValues {
 		from := owner
 		if project, rest, qualified := strings.Cut(name, "."); qualified {
 			if p, exists := c.Projects.Get(project); exists && !p.IsPreview() {
-				from, name = project, rest
+				from = project
+				name = rest
 			} else if project == c.Main().Spec.Project {
-				from, name = "", rest
+				from = ""
+				name = rest
 			}
 		}
 		byProject[from] = append(byProject[from], filepath.Clean(name))

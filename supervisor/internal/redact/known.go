@@ -58,7 +58,8 @@ func (k *Cache) Of(c state.Cluster) Secrets {
 	defer k.mu.Unlock()
 	c = c.Main()
 	if key := (cacheKey{c.Generation(), c.Canary.ID, c.Spec.Hash}); key != k.key {
-		k.key, k.secrets = key, Of(c)
+		k.key = key
+		k.secrets = Of(c)
 	}
 	return k.secrets
 }

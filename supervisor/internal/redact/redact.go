@@ -180,7 +180,8 @@ func (s Secrets) JSON(document []byte, output bool) []byte {
 		if isKey := bytes.HasPrefix(rest[end:], []byte(":")); !isKey && s.concerns(literal, output) {
 			literal = s.literal(literal, output)
 		}
-		out, rest = append(append(out, rest[:start]...), literal...), rest[end:]
+		out = append(append(out, rest[:start]...), literal...)
+		rest = rest[end:]
 	}
 }
 

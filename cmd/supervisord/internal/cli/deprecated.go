@@ -76,7 +76,8 @@ func confirms(command, flag string) bool {
 // let a forgotten variable destroy data, and ignoring it would leave a script waiting
 // at a prompt.
 func (e Env) FillDeprecated(cmd *cobra.Command) error {
-	fs, command := cmd.Flags(), commandName(cmd)
+	fs := cmd.Flags()
+	command := commandName(cmd)
 	for _, flag := range DeprecatedFlags(cmd) {
 		variable := Variable(flag)
 		value, _ := e.Lookup(variable)

@@ -88,7 +88,8 @@ func (e Env) WithClient(f func(*api.Client) error) error {
 func (e Env) Lookup(name string) (value string, ok bool) {
 	for _, v := range e.Environ {
 		if n, text, found := strings.Cut(v, "="); found && n == name {
-			value, ok = text, true
+			value = text
+			ok = true
 		}
 	}
 	return value, ok

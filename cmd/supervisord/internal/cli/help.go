@@ -23,7 +23,9 @@ func GroupFlags(c *cobra.Command, title string, names ...string) {
 
 // FlagHelp returns the help for a command's own flags, with one section for each group.
 func FlagHelp(c *cobra.Command) string {
-	local, grouped, sections := c.LocalFlags(), map[string]bool{}, ""
+	local := c.LocalFlags()
+	grouped := map[string]bool{}
+	sections := ""
 	for line := range strings.Lines(c.Annotations[flagGroups]) {
 		title, names, _ := strings.Cut(line, ":")
 		group := pflag.NewFlagSet(title, pflag.ContinueOnError)

@@ -5,14 +5,16 @@ import "strings"
 // nearest returns the name most similar to word, or "" if none is close.
 func nearest(word string, names []string) string {
 	word = strings.ToLower(word)
-	best, least := "", min(len(word), 1+max(1, len(word)/3))
+	best := ""
+	least := min(len(word), 1+max(1, len(word)/3))
 	for _, name := range names {
 		d := distance(word, strings.ToLower(name))
 		if len(word) > 2 && strings.HasPrefix(strings.ToLower(name), word) {
 			d = min(d, 1)
 		}
 		if d < least {
-			best, least = name, d
+			best = name
+			least = d
 		}
 	}
 	return best
@@ -22,7 +24,8 @@ func nearest(word string, names []string) string {
 // deletions, substitutions and adjacent transpositions (optimal string
 // alignment).
 func distance(a, b string) int {
-	x, y := []rune(a), []rune(b)
+	x := []rune(a)
+	y := []rune(b)
 	rows := make([][]int, len(x)+1)
 	for i := range rows {
 		rows[i] = make([]int, len(y)+1)

@@ -82,7 +82,8 @@ func (e Env) Dialer(c remote.Context) (*remote.Dialer, error) {
 
 // sshClient returns a client for the selected context or the ssh URL.
 func (e Env) sshClient() (*api.Client, error) {
-	target, where := remote.Context{Hosts: []string{e.To.url}}, e.To.url
+	target := remote.Context{Hosts: []string{e.To.url}}
+	where := e.To.url
 	if name := e.To.context; name != "" {
 		if e.To.url != "" || e.To.socket != defaultSocket {
 			return nil, Usage(errors.New("--context cannot be combined with --url or --socket, or with their variables"))

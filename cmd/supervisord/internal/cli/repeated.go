@@ -18,7 +18,8 @@ func WarnRepeated(stderr io.Writer, root *cobra.Command, args []string) {
 		return
 	}
 	cmd.Flags().AddFlagSet(cmd.InheritedFlags())
-	first, warned := map[string]string{}, map[string]bool{}
+	first := map[string]string{}
+	warned := map[string]bool{}
 	// This sets no flag. The command reports any error when it parses the arguments itself.
 	_ = cmd.Flags().ParseAll(rest, func(f *pflag.Flag, value string) error {
 		_, list := f.Value.(pflag.SliceValue)

@@ -85,7 +85,8 @@ func withPoints(all api.Backups, id string) []api.Backup {
 		}
 		b := *s.Continuous.Latest
 		if p, ok := state.ParsePoint(id); ok && p.Service == s.Service && !p.At.IsZero() {
-			b.ID, b.Began = id, p.At
+			b.ID = id
+			b.Began = p.At
 		}
 		k := 0
 		for k < len(backups) && backups[k].Began.After(b.Began) {

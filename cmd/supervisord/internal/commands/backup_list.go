@@ -40,7 +40,8 @@ has a project yet, this machine reads it with the compose file's bucket settings
 	overrides := overrideFlag(c)
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		ctx, name := cmd.Context(), strings.Join(args, "")
+		ctx := cmd.Context()
+		name := strings.Join(args, "")
 		if file == "" && len(*overrides) > 0 {
 			return cli.Usage(errors.New("--override requires -f FILE"))
 		}
@@ -84,7 +85,8 @@ func printBackups(s console.Screen, a api.Backups) {
 func statusRows(all []api.BackupStatus, now time.Time) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("SERVICE", "BACKUPS", "LAST", "LAST VERIFIED", "NEXT", "NOTE")}
 	for _, b := range all {
-		last, verified := console.Cell{Text: "never", As: console.Warn}, console.Cell{Text: "none", As: console.Warn}
+		last := console.Cell{Text: "never", As: console.Warn}
+		verified := console.Cell{Text: "none", As: console.Warn}
 		if b.Last != nil {
 			last = console.Cell{Text: console.Ago(b.Last.Began, now)}
 		}

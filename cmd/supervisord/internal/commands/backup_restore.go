@@ -106,7 +106,8 @@ func backupToRestore(ctx context.Context, client *api.Client, name string, use *
 		b, err := find(ctx, client, name)
 		return b.ID, progress.RestoreQuestion(b, use.To), err
 	}
-	use.From, id = name[:i], name[i+1:]
+	use.From = name[:i]
+	id = name[i+1:]
 	switch {
 	case !use.Trust:
 		return "", "", errors.New("the cluster has no record of this backup; use --trust to restore it. A restore runs SQL as the database administrator, so trust only storage that no one else can write to, or check the signature with --signed-by")

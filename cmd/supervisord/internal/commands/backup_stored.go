@@ -60,9 +60,12 @@ func printStored(s console.Screen, location string, stored exchange.StoredBackup
 	rows := [][]console.Cell{console.Cells("LOCATION", "ENGINE", "BACKUPS", "NEWEST", "SIZE", "CONTINUOUS UNTIL")}
 	var notes []string
 	for _, b := range stored.Services {
-		newest, size, until := "-", "-", "-"
+		newest := "-"
+		size := "-"
+		until := "-"
 		if len(b.Backups) > 0 {
-			newest, size = console.Stamp(b.Newest), console.Bytes(b.Size)
+			newest = console.Stamp(b.Newest)
+			size = console.Bytes(b.Size)
 		}
 		if !b.ContinuousUntil.IsZero() {
 			until = console.Stamp(b.ContinuousUntil)

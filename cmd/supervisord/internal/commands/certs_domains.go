@@ -38,7 +38,8 @@ func printDomains(s console.Screen, d api.Domains) {
 	slices.SortStableFunc(names, func(a, b api.Domain) int { return min(len(a.Reason), 1) - min(len(b.Reason), 1) })
 	rows := [][]console.Cell{console.Cells("CUSTOMER DOMAIN", "STATE", "EXPIRES", "REASON")}
 	for _, n := range names {
-		state, expires := console.Cell{Text: n.State, As: console.Warn}, ""
+		state := console.Cell{Text: n.State, As: console.Warn}
+		expires := ""
 		if n.State == "serving" {
 			state.As = console.Good
 		}

@@ -34,7 +34,9 @@ func row(c api.Cert, now time.Time) []console.Cell {
 	case api.CertOverdue:
 		st.As = console.Warn
 	}
-	expires, last, next := "", "", ""
+	expires := ""
+	last := ""
+	next := ""
 	if !c.NotAfter.IsZero() {
 		expires = c.NotAfter.UTC().Format(time.DateOnly)
 	}

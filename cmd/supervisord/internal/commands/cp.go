@@ -118,7 +118,9 @@ func copyFrom(ctx context.Context, client *api.Client, o session.Order, source, 
 	}
 	// Pin the instance, because a service name may resolve to another one next
 	// time.
-	o.Instance, o.Read, o.Stat = f.Instance, source, ""
+	o.Instance = f.Instance
+	o.Read = source
+	o.Stat = ""
 	content, received := io.Pipe()
 	var receiving sync.WaitGroup
 	defer receiving.Wait()
@@ -151,7 +153,9 @@ func copyTo(ctx context.Context, client *api.Client, o session.Order, source, ta
 		return err
 	}
 	defer content.Close()
-	o.Instance, o.Write, o.Stat = f.Instance, dir, ""
+	o.Instance = f.Instance
+	o.Write = dir
+	o.Stat = ""
 	return talk(ctx, client, o, content, io.Discard)
 }
 

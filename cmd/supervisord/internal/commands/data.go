@@ -77,7 +77,8 @@ func awaitGroup(ctx context.Context, e cli.Env, client *api.Client, t state.Task
 		return err
 	}
 	var errs []error
-	wait, since := progress.Task{Env: e, ReadyTimeout: moveTimeout}, time.Now()
+	wait := progress.Task{Env: e, ReadyTimeout: moveTimeout}
+	since := time.Now()
 	// The move may also include the storage of removed services.
 	for _, s := range status.Services {
 		if slices.Contains(t.Transfer.With, s.Name) {

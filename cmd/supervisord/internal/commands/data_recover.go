@@ -170,7 +170,8 @@ func (f *recoverFlags) executeInWaves(ctx context.Context, client *api.Client, p
 		var wave []*recovery
 		wave, plans = nextWave(plans)
 		done, failed := f.execute(ctx, client, wave)
-		recovered, err = append(recovered, done...), errors.Join(err, failed)
+		recovered = append(recovered, done...)
+		err = errors.Join(err, failed)
 	}
 	return recovered, err
 }

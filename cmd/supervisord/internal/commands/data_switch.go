@@ -128,7 +128,8 @@ func printStandbys(s console.Screen, all api.Databases) {
 	}
 	rows := [][]console.Cell{console.Cells("DATABASE", "PRIMARY", "STANDBY", "STATE", "LAG", "NOTE")}
 	for _, one := range all.Standbys {
-		host, lag := "-", "-"
+		host := "-"
+		lag := "-"
 		if one.Host != "" {
 			host = one.Host
 		}

@@ -123,7 +123,8 @@ func Deploy(e cli.Env) *cobra.Command {
 // request builds the deploy request from the flags.
 func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
 	d = api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup, Only: f.only, Pull: f.pull}
-	d.Confirm, d.NoVersionCheck = f.confirm.confirmed(), f.confirm.noVersionCheck
+	d.Confirm = f.confirm.confirmed()
+	d.NoVersionCheck = f.confirm.noVersionCheck
 	if d.Text, err = composeText(f.In, f.file); err != nil {
 		return d, cli.Usage(err)
 	}

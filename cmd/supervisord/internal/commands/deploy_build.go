@@ -50,7 +50,8 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 	for _, w := range composebuild.Warnings(builds) {
 		o.Warn(w)
 	}
-	images, bases := map[string]string{}, composebuild.Bases{}
+	images := map[string]string{}
+	bases := composebuild.Bases{}
 	for _, b := range builds {
 		if len(b.Unknown) > 0 {
 			return nil, fmt.Errorf("%s: services.%s.build: %s: not supported here; build the image with docker build and deploy it by name", o.File, b.Service, strings.Join(b.Unknown, ", "))

@@ -58,7 +58,8 @@ func activeDockerContext(ctx context.Context, environ []string) (active dockerCo
 	defer cancel()
 	var messages strings.Builder
 	cmd := exec.CommandContext(ctx, "docker", "context", "inspect", "--format", "{{json .}}")
-	cmd.Env, cmd.Stderr = environ, &messages
+	cmd.Env = environ
+	cmd.Stderr = &messages
 	out, err := cmd.Output()
 	if err == nil {
 		err = json.Unmarshal(out, &active)

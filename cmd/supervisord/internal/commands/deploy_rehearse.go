@@ -32,7 +32,9 @@ func (f *deployFlags) rehearseMigrations(ctx context.Context, client *api.Client
 	var entered, printed time.Time
 	report, err := api.RehearseMigrations(ctx, client, d, func(u api.MigrationUpdate) {
 		if u.Phase != last.Phase || u.Service != last.Service {
-			last, entered, printed = u, time.Now(), time.Now()
+			last = u
+			entered = time.Now()
+			printed = time.Now()
 			fmt.Fprintln(f.Err, rehearsalPhase(u))
 		}
 		if u.Output != "" {
@@ -150,7 +152,8 @@ func printRehearsedJob(s console.Screen, j api.MigrationJob) {
 // printSchemaChanges prints the changes of a job that can break the active revision.
 func printSchemaChanges(s console.Screen, j api.MigrationJob) {
 	for _, r := range j.Removed {
-		kind, change := "table", "dropped"
+		kind := "table"
+		change := "dropped"
 		if r.Column != "" {
 			kind = "column"
 		}

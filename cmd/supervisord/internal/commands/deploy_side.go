@@ -74,7 +74,8 @@ func (f *deployFlags) projectOptions() state.ProjectOptions {
 
 func (f *deployFlags) composeOptions() compose.Options {
 	o := composeOptions(f.Env, f.overrides)
-	o.Side.Preview, o.DotEnv = f.kind.Preview || f.expire.value != nil, f.envFile
+	o.Side.Preview = f.kind.Preview || f.expire.value != nil
+	o.DotEnv = f.envFile
 	o.KeepDotEnv = f.keepDotEnv
 	if f.kind.Domain != "" {
 		o.Side.Declared = &state.Previews{Domain: f.kind.Domain, Allow: f.kind.Allow}

@@ -143,7 +143,8 @@ func (x *eventsCommand) tail(ctx context.Context, client *api.Client, after uint
 			if err := x.print(e); err != nil {
 				return err
 			}
-			after, connected = e.Seq, true
+			after = e.Seq
+			connected = true
 		}
 		lost := errors.Is(end, api.ErrStreamEnded) || (connected && errors.Is(end, api.ErrUnreachable))
 		switch {

@@ -52,7 +52,8 @@ func Exec(e cli.Env) *cobra.Command {
 		ValidArgsFunction: cli.Names(e, cli.Services),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			e.CheckContainerArgs(cmd.Context(), args[1:])
-			name, argv := args[0], args[1:]
+			name := args[0]
+			argv := args[1:]
 			if argv[0] == "--" {
 				argv = argv[1:]
 			}

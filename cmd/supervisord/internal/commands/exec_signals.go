@@ -29,7 +29,8 @@ func passSignals(interrupted, talking context.Context, end context.CancelFunc, t
 		case <-talking.Done():
 			return
 		case <-interrupts:
-			interrupts, late = nil, time.After(interruptTimeout)
+			interrupts = nil
+			late = time.After(interruptTimeout)
 		case <-late:
 			end()
 			return

@@ -136,7 +136,8 @@ func followMaintenance(
 ) (api.Maintenance, error) {
 	ctx, cancel := cli.WithTimeout(ctx, timeout)
 	defer cancel()
-	printed, reached := "", time.Now()
+	printed := ""
+	reached := time.Now()
 	for m.State == api.MaintenanceRunning {
 		at := m.Hosts[slices.IndexFunc(m.Hosts, func(h api.MaintainedHost) bool { return h.Phase != "done" })]
 		if line := strings.TrimSuffix(fmt.Sprintf("%s: %s: %s", at.Name, at.Phase, m.Waiting), ": "); line != printed {
@@ -154,7 +155,8 @@ func followMaintenance(
 		case now.ID > m.ID:
 			return m, errors.New("another round has started; run supervisord events for the result of this one")
 		default:
-			m, reached = now, time.Now()
+			m = now
+			reached = time.Now()
 		}
 	}
 	done := slices.IndexFunc(m.Hosts, func(h api.MaintainedHost) bool { return h.Phase != "done" })

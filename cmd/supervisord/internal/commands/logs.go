@@ -132,7 +132,8 @@ func showLogs(ctx context.Context, client *api.Client, name string, q api.LogsQu
 	}
 	if removed := instancePattern.FindStringSubmatch(name); removed != nil {
 		// The log of a removed instance gets no new lines.
-		out.only, q.Follow = instance, false
+		out.only = instance
+		q.Follow = false
 		if failed := client.Logs(ctx, removed[1], q, out); out.found || (failed != nil && !errors.Is(failed, api.ErrNotFound)) {
 			return failed
 		}

@@ -59,7 +59,8 @@ func (f poolFlags) given() bool { return len(f.permanent) > 0 || f.cpus != 0 || 
 // scenario returns the cluster to simulate, without loads.
 func (f poolFlags) scenario(spec state.Spec, status api.Status) (plan.PoolScenario, error) {
 	spec.HostPool = cmp.Or(spec.HostPool, &state.HostPool{Max: assumedPoolMax, Billing: assumedPoolBilling})
-	s, hosts := plan.PoolScenario{Spec: spec, Loads: map[string]capacity.Load{}}, permanentHosts(status.Hosts)
+	s := plan.PoolScenario{Spec: spec, Loads: map[string]capacity.Load{}}
+	hosts := permanentHosts(status.Hosts)
 	for _, name := range f.permanent {
 		if !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == name }) {
 			return s, cli.Usage(fmt.Errorf("--permanent-hosts: %q is not a permanent host; run supervisord hosts", name))
@@ -111,14 +112,16 @@ func (f *planFlags) tryPool(ctx context.Context, client *api.Client, spec state.
 		if err != nil {
 			return planned{}, err
 		}
-		scenario.Loads[s.Name], incomplete = s.LoadFor(edited), append(incomplete, s.Incomplete...)
+		scenario.Loads[s.Name] = s.LoadFor(edited)
+		incomplete = append(incomplete, s.Incomplete...)
 	}
 	estimate, err := plan.EstimatePool(ctx, scenario)
 	if errors.Is(err, capacity.ErrNothingRecorded) {
 		err = cli.Refused("no load was recorded in that period, so the host pool cannot be estimated",
 			"provide the load with --requests FILE and --per-instance")
 	}
-	pool, machine := scenario.Spec.HostPool, scenario.Status
+	pool := scenario.Spec.HostPool
+	machine := scenario.Status
 	p := &poolPlan{
 		PoolEstimate: estimate, Max: pool.Max, BillingSeconds: pool.Billing.Seconds(),
 		CPUs: machine.CPUs, Memory: machine.Memory, BootSeconds: machine.Boot.Seconds(),

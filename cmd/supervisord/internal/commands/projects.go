@@ -39,7 +39,8 @@ func printProjects(s console.Screen, all api.Projects) {
 	rows := [][]console.Cell{console.Cells("PROJECT", "STATE", "READY", "REVISION", "EXPIRES", "SLEEPS AFTER", "HOSTNAMES")}
 	var notes []string
 	for _, p := range all.Projects {
-		name, idle := p.Name, "–"
+		name := p.Name
+		idle := "–"
 		if p.Main {
 			name += " (main)"
 		}

@@ -21,7 +21,10 @@ import (
 // Relay returns the command run by the containers that relay connections
 // between hosts. Only the daemon calls it.
 func Relay(e cli.Env) *cobra.Command {
-	o, refuse, balance, redirects := relay.Options{}, false, false, ""
+	o := relay.Options{}
+	refuse := false
+	balance := false
+	redirects := ""
 	var keep bool
 	var acceptFor time.Duration
 	c := &cobra.Command{

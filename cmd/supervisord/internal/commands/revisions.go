@@ -44,7 +44,8 @@ func releaseRows(all []api.Release) [][]console.Cell {
 		case state.ReleaseSuperseded:
 			st.As = console.Faint
 		}
-		number, change := strconv.FormatUint(r.Revision, 10), cmp.Or(r.Summary, r.Change)
+		number := strconv.FormatUint(r.Revision, 10)
+		change := cmp.Or(r.Summary, r.Change)
 		if r.InForce {
 			number += " *"
 		}

@@ -113,7 +113,8 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 		return err
 	}
 	// The default may have changed since the confirmation.
-	body.Revision, body.WithData = plan.Revision, !plan.ClientRestores
+	body.Revision = plan.Revision
+	body.WithData = !plan.ClientRestores
 	body.Active = plan.Active
 	if body.WithData {
 		// Scripts rely on the data being restored when the command exits, even with --detach.

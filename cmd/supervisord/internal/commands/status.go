@@ -342,7 +342,8 @@ func databaseStatusRows(all []api.Database) [][]console.Cell {
 func linkRows(links []api.Link) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("LINK", "CONNECTIONS", "FAILED", "SENT", "RECEIVED", "CONNECT P95")}
 	for _, l := range links {
-		name, p95 := "to "+l.Service, "–"
+		name := "to " + l.Service
+		p95 := "–"
 		if l.Service == "" {
 			name = "from other hosts"
 		}
@@ -357,9 +358,11 @@ func linkRows(links []api.Link) [][]console.Cell {
 func instanceRows(instances []api.Instance, now time.Time) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("INSTANCE", "PHASE", "AGE", "HOST", "ADDRESS", "CPU", "MEMORY")}
 	for _, i := range instances {
-		cpu, memory := "–", "–"
+		cpu := "–"
+		memory := "–"
 		if i.Sample != nil {
-			cpu, memory = console.Percent(i.Sample.Use[autoscale.CPU]), console.Bytes(int64(i.Sample.MemoryBytes))
+			cpu = console.Percent(i.Sample.Use[autoscale.CPU])
+			memory = console.Bytes(int64(i.Sample.MemoryBytes))
 		}
 		phase := console.Cell{Text: string(i.Phase), As: console.Warn}
 		switch {

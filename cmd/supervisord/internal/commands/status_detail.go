@@ -41,7 +41,8 @@ func fetchService(ctx context.Context, client *api.Client, name string) (a servi
 		return a, err
 	}
 	events, err := client.FindEvents(ctx, api.EventFilter{Services: []string{a.Name}}, nil, detailEvents)
-	a.At, a.Events = a.status.At, events.Events
+	a.At = a.status.At
+	a.Events = events.Events
 	return a, err
 }
 

@@ -39,7 +39,8 @@ func memoryUsage(v api.Service) string {
 
 // requestCells returns a service's requests per second, and the percentage that fails.
 func requestCells(t *api.Traffic) (requests, failed console.Cell) {
-	requests, failed = console.Cell{Text: "–"}, console.Cell{Text: "–"}
+	requests = console.Cell{Text: "–"}
+	failed = console.Cell{Text: "–"}
 	if t == nil {
 		return requests, failed
 	}

@@ -143,7 +143,9 @@ func loads(a statusAnswer) []load {
 func loadRows(a statusAnswer) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("SERVICE", "STATE", "READY", "CPU", "MEMORY", "REQUESTS", "ERRORS", "IN FLIGHT", "P95", "NOTE")}
 	for n, l := range loads(a) {
-		v, traffic, inFlight := a.Services[n], trafficCells(l.Traffic), "–"
+		v := a.Services[n]
+		traffic := trafficCells(l.Traffic)
+		inFlight := "–"
 		if l.InFlight > 0 {
 			inFlight = fmt.Sprintf("%.0f", l.InFlight)
 		}

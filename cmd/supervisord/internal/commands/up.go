@@ -135,7 +135,8 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 		start := *f.Watch
 		if f.JSON {
 			// The JSON output is the release, so print this progress to stderr.
-			start.JSON, start.Out = false, f.Err
+			start.JSON = false
+			start.Out = f.Err
 		}
 		if err := start.Operate(ctx, client, api.Start, stopped); err != nil {
 			return err
@@ -153,7 +154,8 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 			return err
 		}
 		if p := status.Project; p != nil {
-			spec.Nginx.Listen, spec.Nginx.ListenTLS = p.Listen, p.ListenTLS
+			spec.Nginx.Listen = p.Listen
+			spec.Nginx.ListenTLS = p.ListenTLS
 		}
 		f.Screen().Printf("project %s%s\n", projectLine(status.Spec), projectSettings(status.Project, status.At))
 	}
@@ -188,9 +190,13 @@ func sitesOf(spec state.Spec, hostname string) (rows [][]console.Cell) {
 		if in == nil {
 			continue
 		}
-		scheme, usual, listen := "http", "80", spec.Nginx.Listen
+		scheme := "http"
+		usual := "80"
+		listen := spec.Nginx.Listen
 		if in.TLS != "" {
-			scheme, usual, listen = "https", "443", spec.Nginx.ListenTLS
+			scheme = "https"
+			usual = "443"
+			listen = spec.Nginx.ListenTLS
 		}
 		port := ""
 		if len(listen) > 0 {

@@ -95,8 +95,11 @@ also reported.`,
 				options.KeepDotEnv = true
 			}
 		}
-		options.CannotWrite, options.WarnUnstored = installedService(cmd.Context()).cannotWrite, true
-		options.Side.Preview, options.CheckKeys, options.PlaceholderKeys = *preview, true, true
+		options.CannotWrite = installedService(cmd.Context()).cannotWrite
+		options.WarnUnstored = true
+		options.Side.Preview = *preview
+		options.CheckKeys = true
+		options.PlaceholderKeys = true
 		project, err := loadProject(cmd.Context(), e.In, args[0], options)
 		if err == nil {
 			project.Warnings = append(project.Warnings, composebuild.Warnings(project.Builds)...)
@@ -211,7 +214,8 @@ func validatedOf(s state.Service) validateService {
 		out.Replicas = 1
 	}
 	if s.Autoscale != nil {
-		out.Min, out.Max = s.MinInstances(), s.Autoscale.Max
+		out.Min = s.MinInstances()
+		out.Max = s.Autoscale.Max
 	}
 	return out
 }

@@ -40,7 +40,8 @@ func printVolumes(s console.Screen, all api.Volumes) {
 	}
 	rows := [][]console.Cell{console.Cells("VOLUME", "SERVICE", "HOST", "MOUNTED AT", "SIZE", "NEWEST BACKUP", "STATUS")}
 	for _, v := range all.Volumes {
-		size, backup := "-", "-"
+		size := "-"
+		backup := "-"
 		if v.Size != nil {
 			size = console.Bytes(*v.Size)
 		}

@@ -43,7 +43,8 @@ service named hosts, read that explanation in "supervisord hosts" instead.`,
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		return e.WithClient(func(client *api.Client) error {
-			ctx, name := cmd.Context(), args[0]
+			ctx := cmd.Context()
+			name := args[0]
 			if name == "hosts" {
 				if _, err := client.Service(ctx, name); errors.Is(err, api.ErrNotFound) {
 					return whyHosts(ctx, client, p, at, formula)
@@ -167,13 +168,17 @@ func measureRows(d autoscale.Decision, automatic bool) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("METRIC", "SHORT AVERAGE", "LONG AVERAGE", "OUT ABOVE", "IN BELOW")}
 	for m, measure := range d.Measures {
 		if measure.Band != (autoscale.Band{}) {
-			m, band := autoscale.Metric(m), measure.Band
-			above, below := m.Amount(band.Above), m.Amount(band.Below)
+			m := autoscale.Metric(m)
+			band := measure.Band
+			above := m.Amount(band.Above)
+			below := m.Amount(band.Below)
 			switch {
 			case m >= autoscale.LatencyP50 && m <= autoscale.LatencyP99:
-				above, below = above+" (objective)", "-"
+				above = above + " (objective)"
+				below = "-"
 			case m == autoscale.CPU && automatic && band == (autoscale.Policy{}).WithDefaults().Bands[m]:
-				above, below = "automatic", "automatic"
+				above = "automatic"
+				below = "automatic"
 			}
 			rows = append(rows, console.Cells(m.String(), m.Beside(measure.Out, band.Above), m.Beside(measure.In, band.Below), above, below))
 		}

@@ -106,7 +106,8 @@ func (s Screen) wrap(text string, room int) []string {
 // wrapLine wraps one line, between words if possible.
 func wrapLine(text string, room int) []string {
 	var lines []string
-	line, used := strings.Builder{}, 0
+	line := strings.Builder{}
+	used := 0
 	end := func() {
 		lines = append(lines, line.String())
 		line.Reset()
@@ -124,7 +125,8 @@ func wrapLine(text string, room int) []string {
 			runes := []rune(word)
 			line.WriteString(string(runes[:room]))
 			end()
-			word, length = string(runes[room:]), length-room
+			word = string(runes[room:])
+			length = length - room
 		}
 		line.WriteString(word)
 		used += length

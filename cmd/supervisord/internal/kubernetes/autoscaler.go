@@ -14,7 +14,8 @@ func (s *service) addAutoscaler() {
 	if s.Autoscale == nil || s.Global || s.Once() {
 		return
 	}
-	p, defaults := s.Autoscale.WithDefaults(), autoscale.Policy{}.WithDefaults()
+	p := s.Autoscale.WithDefaults()
+	defaults := autoscale.Policy{}.WithDefaults()
 	var metrics []Object
 	for _, m := range autoscale.Metrics() {
 		if band := p.Bands[m]; band.Above > 0 {
@@ -54,14 +55,18 @@ func (s *service) metric(m autoscale.Metric, above float64) []Object {
 		target := int64(math.Round(above*float64(r.MemoryLimit)/(1<<20))) << 20
 		return []Object{obj("type", "Resource", "resource", obj("name", "memory", "target", average(bytesOf(max(1<<20, target)))))}
 	case autoscale.Requests, autoscale.InFlight, autoscale.Own:
-		key, name, kind, section := m.String(), "requests_per_second", "Pods", "pods"
+		key := m.String()
+		name := "requests_per_second"
+		kind := "Pods"
+		section := "pods"
 		if m == autoscale.InFlight {
 			name = "requests_in_flight"
 		}
 		if own := s.OwnMetric; m == autoscale.Own && own != nil {
 			key, name = "metric", s.text("x-autoscale", cmp.Or(own.Name, "custom_metric"))
 			if own.Shared {
-				kind, section = "External", "external"
+				kind = "External"
+				section = "external"
 			}
 		}
 		s.note("x-autoscale."+key, "a metrics adapter must provide the metric %s; until then, the HPA does not scale in", name)

@@ -30,7 +30,8 @@ type always struct{ value any }
 func obj(pairs ...any) Object {
 	var o Object
 	for pair := range slices.Chunk(pairs, 2) {
-		key, value := fmt.Sprint(pair[0]), pair[1]
+		key := fmt.Sprint(pair[0])
+		value := pair[1]
 		if a, ok := value.(always); ok {
 			o = append(o, field{key, a.value})
 		} else if v := reflect.ValueOf(value); !v.IsZero() && (v.Kind() != reflect.Slice || v.Len() > 0) {

@@ -16,7 +16,8 @@ import (
 
 // pod returns the service's pod template.
 func (s *service) pod() Object {
-	c, set := s.Container, s.Container.Settings
+	c := s.Container
+	set := s.Container.Settings
 	s.environment()
 	storage := s.storage()
 	labels := s.labels()
@@ -43,10 +44,12 @@ func (s *service) pod() Object {
 
 func (s *service) container(mounts []Object) Object {
 	c := s.Container
-	command, args := s.arguments("entrypoint", c.Entrypoint), s.arguments("command", c.Command)
+	command := s.arguments("entrypoint", c.Entrypoint)
+	args := s.arguments("command", c.Command)
 	if c.Entrypoint != nil && len(command) == 0 {
 		// The image's entrypoint is cleared.
-		command, args = args, nil
+		command = args
+		args = nil
 	}
 	if len(command)+len(args) == 0 && (c.Entrypoint != nil || c.Command != nil) {
 		s.note("command", "Kubernetes cannot clear the image's command or entrypoint; set the entire command")
@@ -76,7 +79,8 @@ func bytesOf(n int64) string {
 	unit := ""
 	for _, next := range []string{"Ki", "Mi", "Gi"} {
 		if n%1024 == 0 {
-			n, unit = n/1024, next
+			n = n / 1024
+			unit = next
 		}
 	}
 	return when(n > 0, strconv.FormatInt(n, 10)+unit)
@@ -225,7 +229,9 @@ func (s *service) containerSecurity() Object {
 	add := capabilities("cap_add", c.CapAdd)
 	out := obj("privileged", c.Settings.Privileged, "readOnlyRootFilesystem", c.ReadOnly, "capabilities", obj("add", add, "drop", capabilities("cap_drop", c.CapDrop)))
 	// Docker applies its seccomp profile by default, but Kubernetes does not.
-	seccomp, appArmor, restricted := when(!c.Settings.Privileged, "RuntimeDefault"), "", false
+	seccomp := when(!c.Settings.Privileged, "RuntimeDefault")
+	appArmor := ""
+	restricted := false
 	for _, option := range c.SecurityOpt {
 		switch strings.Replace(option, ":", "=", 1) {
 		case "no-new-privileges", "no-new-privileges=true":

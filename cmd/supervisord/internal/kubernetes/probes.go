@@ -34,7 +34,8 @@ func (s *service) probes() Object {
 	if s.Once() {
 		return nil
 	}
-	ready, alive := s.portCheck(), s.commandCheck()
+	ready := s.portCheck()
+	alive := s.commandCheck()
 	if ready.action == nil || (s.Ingress == nil && alive.action != nil) {
 		ready = alive
 	}
@@ -60,7 +61,8 @@ func (s *service) portCheck() check {
 		return check{action: obj("tcpSocket", obj("port", s.Database.Port))}
 	}
 	in := s.Ingress.WithDefaults()
-	h, port := in.Health, cmp.Or(in.Health.Port, in.Port)
+	h := in.Health
+	port := cmp.Or(in.Health.Port, in.Port)
 	k := check{action: obj("tcpSocket", obj("port", port)), every: h.Every, timeout: h.Timeout, fall: h.Fall, rise: h.Rise}
 	switch kind := in.HealthType(); {
 	case kind == lbconfig.HealthGRPC:
@@ -99,7 +101,8 @@ func (s *service) commandCheck() check {
 	var plain, quoted []string
 	secret := false
 	for n, arg := range argv {
-		plain, quoted = append(plain, literal(arg)), append(quoted, "'"+strings.ReplaceAll(arg, "'", `'\''`)+"'")
+		plain = append(plain, literal(arg))
+		quoted = append(quoted, "'"+strings.ReplaceAll(arg, "'", `'\''`)+"'")
 		if s.secretArgument("healthcheck", nil, arg) {
 			secret, quoted[n] = true, `"$`+s.secretVariable(fmt.Sprint("SUPERVISORD_HEALTHCHECK_", n), arg)+`"`
 		}

@@ -36,7 +36,8 @@ func (st *storage) mount(owner, wanted string, volume, mount Object) {
 func claimLabel(claim string) string { return "supervisord/claim-" + claim }
 
 func (s *service) storage() *storage {
-	st, c := &storage{names: names{}}, s.Container
+	st := &storage{names: names{}}
+	c := s.Container
 	var files []Object
 	var targets []state.File
 	for _, m := range c.Mounts {
@@ -138,11 +139,14 @@ func (c *converter) users(source string) (n int) {
 // claim returns the name of a mount's PersistentVolumeClaim, which is added if it
 // is new. exclusive reports whether only one node can attach it.
 func (s *service) claim(m state.Mount) (name string, exclusive bool) {
-	key, wanted := "services."+s.Name+".volumes", s.name+"-"+path.Base(s.text("volumes", m.Target))
+	key := "services." + s.Name + ".volumes"
+	wanted := s.name + "-" + path.Base(s.text("volumes", m.Target))
 	var volume state.Volume
 	for _, k := range slices.Sorted(maps.Keys(s.Spec.Volumes)) {
 		if v := s.Spec.Volumes[k]; m.Type == "volume" && v.Name == m.Source {
-			key, wanted, volume = "volumes."+k, k, v
+			key = "volumes." + k
+			wanted = k
+			volume = v
 		}
 	}
 	exclusive = !slices.Contains([]string{"nfs", "nfs4", "cifs"}, volume.Options["type"])

@@ -175,7 +175,8 @@ func walk(path string, v, defaults reflect.Value, visit func(path string, set bo
 		}
 	case reflect.Struct:
 		for f, value := range v.Fields() {
-			below, usual := strings.TrimPrefix(path+"."+f.Name, "."), defaults.FieldByIndex(f.Index)
+			below := strings.TrimPrefix(path+"."+f.Name, ".")
+			usual := defaults.FieldByIndex(f.Index)
 			if f.Anonymous {
 				walk(path, value, usual, visit)
 			} else if f.IsExported() && visit(below, !value.IsZero() && !reflect.DeepEqual(value.Interface(), usual.Interface())) {

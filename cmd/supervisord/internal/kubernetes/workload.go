@@ -14,7 +14,8 @@ func (s *service) statefulSet() bool { return s.Stateful && !s.Once() && !s.Glob
 
 // addWorkload adds the object that runs the service's pods.
 func (s *service) addWorkload(pod Object) {
-	kind, spec := "Deployment", obj("selector", s.selector(), "minReadySeconds", seconds(s.Update.Delay))
+	kind := "Deployment"
+	spec := obj("selector", s.selector(), "minReadySeconds", seconds(s.Update.Delay))
 	if s.Autoscale == nil && !s.Global {
 		// An autoscaler owns the count, which applying the manifest would reset.
 		spec = append(obj("replicas", always{s.Replicas}), spec...)
@@ -26,7 +27,8 @@ func (s *service) addWorkload(pod Object) {
 	case s.Global:
 		kind, spec = "DaemonSet", append(spec, obj("updateStrategy", s.strategy())...)
 	case s.statefulSet():
-		kind, spec = "StatefulSet", append(spec, obj("serviceName", s.name)...)
+		kind = "StatefulSet"
+		spec = append(spec, obj("serviceName", s.name)...)
 	default:
 		// The deadline must exceed minReadySeconds.
 		deadline := max(10*time.Minute, 2*s.StartTimeout()) + s.Update.Delay
@@ -40,7 +42,8 @@ func (s *service) addWorkload(pod Object) {
 
 // strategy returns the rolling update settings.
 func (s *service) strategy() Object {
-	surge, unavailable := max(1, s.Update.Parallelism), 0
+	surge := max(1, s.Update.Parallelism)
+	unavailable := 0
 	if s.Update.StopFirst || s.Alone() || s.Placement.MaxPerHost == 1 || s.onNetwork("host") {
 		surge, unavailable = unavailable, surge
 	}

@@ -52,12 +52,15 @@ func Recorded(ctx context.Context, client *api.Client, name string, to time.Time
 	if err != nil {
 		return Service{}, err
 	}
-	from, resources := to.Add(-span), detail.Definition.Resources
+	from := to.Add(-span)
+	resources := detail.Definition.Resources
 	s := Service{Name: name, Limits: capacity.Limits{CPU: resources.CPULimit, Memory: resources.MemoryLimit}}
 	if detail.Policy != nil {
 		//lint:ignore SA1019 The client sets these fields; a policy from a file, which this one is compared with, has none.
-		detail.Policy.CPU, detail.Policy.Memory = autoscale.Band{}, autoscale.Band{}
-		s.Policy, s.autoscaled = *detail.Policy, true
+		detail.Policy.CPU = autoscale.Band{}
+		detail.Policy.Memory = autoscale.Band{}
+		s.Policy = *detail.Policy
+		s.autoscaled = true
 	}
 	decided, err := client.Decision(ctx, name)
 	if err != nil {

@@ -28,7 +28,8 @@ func (w *Watch) Operate(ctx context.Context, client *api.Client, o api.Operation
 		if err != nil {
 			return err
 		}
-		done, services = append(done, some...), services[len(together):]
+		done = append(done, some...)
+		services = services[len(together):]
 	}
 	if w.JSON {
 		return console.JSON(w.Out, api.Services{Services: done})

@@ -38,7 +38,8 @@ func rehearsalOf(started api.PoolRehearsal, events []state.Event) rehearsal {
 		state.EventMachineDeleting: "leave", state.EventMachineDeleted: "delete",
 	}
 	var start time.Time
-	lastStep, proven := cmp.Or(string(started.LastCheck), "join"), false
+	lastStep := cmp.Or(string(started.LastCheck), "join")
+	proven := false
 	for _, e := range events {
 		step := steps[e.Kind]
 		if e.Kind == state.EventMachineChecked {
@@ -57,7 +58,8 @@ func rehearsalOf(started api.PoolRehearsal, events []state.Event) rehearsal {
 			return r
 		case step != "":
 			r.Steps = append(r.Steps, rehearsalStep{step, e.At.Sub(start).Seconds()})
-			start, proven = e.At, proven || step == lastStep
+			start = e.At
+			proven = proven || step == lastStep
 			r.Passed = proven && e.Kind == state.EventMachineDeleted
 		}
 	}
@@ -106,14 +108,17 @@ func (w *Watch) awaitRehearsal(ctx context.Context, client *api.Client, started 
 	defer cancel()
 	p := &events{Watch: w, client: client, after: started.LastEvent, scope: scope{host: started.Machine}}
 	var seen []state.Event
-	r, after, reported := rehearsalOf(started, nil), started.LastEvent, ""
+	r := rehearsalOf(started, nil)
+	after := started.LastEvent
+	reported := ""
 	err := p.until(ctx, func() (bool, error) {
 		found, err := client.FindEvents(ctx, api.EventFilter{Hosts: []string{r.Machine}}, &after, maxEvents)
 		if err != nil {
 			return false, err
 		}
 		for _, e := range found.Events {
-			seen, after = append(seen, e), e.Seq
+			seen = append(seen, e)
+			after = e.Seq
 		}
 		if r = rehearsalOf(started, seen); r.Passed || r.Kept || r.Error != "" {
 			return true, nil

@@ -73,7 +73,8 @@ func columnKinds(rows []row) []kind {
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
 		return !slices.ContainsFunc(r.cells, func(cell string) bool { return kindOf(cell) != text })
 	})
-	widths, width := map[int]int{}, 0
+	widths := map[int]int{}
+	width := 0
 	for _, r := range rows {
 		if widths[len(r.cells)]++; widths[len(r.cells)] >= widths[width] {
 			width = len(r.cells)
@@ -160,7 +161,8 @@ func (l *layout) choose() error {
 // counts reports whether a column looks like a clock: it has at least three
 // values, they only rise or only fall, and nearly all steps are the same.
 func (l layout) counts(column int) bool {
-	steps, most := map[float64]int{}, 0.0
+	steps := map[float64]int{}
+	most := 0.0
 	for i, r := range l.data[1:] {
 		before, ok1 := parseNumber(l.data[i].at(column), '.')
 		now, ok2 := parseNumber(r.at(column), '.')

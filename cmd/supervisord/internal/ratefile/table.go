@@ -82,7 +82,9 @@ func split(line string, comma rune) (cells []string, err error) {
 		cells = strings.Split(line, string(comma))
 	default:
 		r := csv.NewReader(strings.NewReader(strings.TrimSpace(line)))
-		r.Comma, r.LazyQuotes, r.TrimLeadingSpace = comma, true, comma != '\t'
+		r.Comma = comma
+		r.LazyQuotes = true
+		r.TrimLeadingSpace = comma != '\t'
 		if cells, err = r.Read(); err != nil && !errors.Is(err, io.EOF) {
 			return nil, err
 		}

@@ -17,7 +17,8 @@ func readConfig(ctx context.Context, a Address, environ []string) sshConfig {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "ssh", append([]string{"-G"}, a.arguments("")...)...)
-	cmd.Env, cmd.WaitDelay = environ, time.Second
+	cmd.Env = environ
+	cmd.WaitDelay = time.Second
 	config := sshConfig{}
 	if out, err := cmd.Output(); err == nil {
 		for line := range strings.Lines(string(out)) {

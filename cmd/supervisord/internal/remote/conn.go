@@ -63,7 +63,10 @@ func start(ctx context.Context, a Address, control string, options, environ []st
 	shell := []string{"-c", `trap "" INT QUIT; exec "$0" "$@"`, ssh}
 	cmd := exec.CommandContext(ctx, "/bin/sh", slices.Concat(shell, options, a.arguments(control))...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: isShared(ctx, control)}
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = environ, stdin, stdout, &c.messages
+	cmd.Env = environ
+	cmd.Stdin = stdin
+	cmd.Stdout = stdout
+	cmd.Stderr = &c.messages
 	// The process that owns a shared session inherits standard error and outlives this one.
 	cmd.WaitDelay = 100 * time.Millisecond
 	if err := cmd.Start(); err != nil {

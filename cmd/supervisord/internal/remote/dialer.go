@@ -113,7 +113,8 @@ func (d *Dialer) Dial(ctx context.Context) (net.Conn, error) {
 
 // use makes a host the current one. Further hosts must belong to its cluster.
 func (d *Dialer) use(at int, c *conn, g Greeting) net.Conn {
-	d.current, d.cluster = at, g.Cluster
+	d.current = at
+	d.cluster = g.Cluster
 	if g.Connected {
 		d.settled = time.Time{}
 	} else if time.Since(d.settled) > settleTime {

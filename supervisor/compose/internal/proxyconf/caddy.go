@@ -72,14 +72,16 @@ func (c *Config) caddySite(d directive) {
 // caddyBlock adds the routes of a site or of a handle block, whose path is in.
 func (c *Config) caddyBlock(site *Site, block []directive, in Route) {
 	for _, d := range block {
-		r, args := in, d.args
+		r := in
+		args := d.args
 		if isMatcher(d.arg(0)) && among(d.name, "handle handle_path reverse_proxy") {
 			prefix, wild := strings.CutSuffix(d.arg(0), "*")
 			if !wild || in.Path != "" || strings.ContainsAny(prefix, "*@") {
 				c.obstacle("%s", d)
 				continue
 			}
-			r, args = Route{Path: strings.TrimSuffix(prefix, "/"), Strip: d.name == "handle_path"}, args[1:]
+			r = Route{Path: strings.TrimSuffix(prefix, "/"), Strip: d.name == "handle_path"}
+			args = args[1:]
 		}
 		switch {
 		case d.name == "handle" || d.name == "handle_path":

@@ -56,7 +56,8 @@ func (c *Config) add(hosts []string, tls bool, r Route) {
 	hosts = domains(hosts)
 	i := slices.IndexFunc(c.Sites, func(s Site) bool { return slices.Equal(s.Hosts, hosts) })
 	if i < 0 {
-		i, c.Sites = len(c.Sites), append(c.Sites, Site{Hosts: hosts})
+		i = len(c.Sites)
+		c.Sites = append(c.Sites, Site{Hosts: hosts})
 	}
 	c.Sites[i].TLS = c.Sites[i].TLS || tls
 	c.Sites[i].Routes = appendNew(c.Sites[i].Routes, r)

@@ -98,7 +98,8 @@ func (n *nginx) note(d directive) {
 func nginxTime(text string) time.Duration {
 	factor := time.Duration(1)
 	if days, ok := strings.CutSuffix(text, "d"); ok {
-		text, factor = days+"h", 24
+		text = days + "h"
+		factor = 24
 	} else if strings.Trim(text, "0123456789") == "" {
 		text += "s"
 	}

@@ -89,7 +89,8 @@ func (m Images) copy(ctx context.Context, image, source string) error {
 // imagesOf returns the sorted images whose copies must stay, on whichever host they are. own maps
 // the images that this host must copy to their sources.
 func imagesOf(c state.Cluster, host string) (used []string, own map[string]string) {
-	used, own = []string{}, map[string]string{}
+	used = []string{}
+	own = map[string]string{}
 	hosts := c.PermanentHosts()
 	for view := range c.Views() {
 		// A release that fails returns to the previous images, and its own may never be needed.

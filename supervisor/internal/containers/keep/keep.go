@@ -68,13 +68,16 @@ func (v Volumes) Run(ctx context.Context) error {
 	failed := true
 	return follow(ctx, v.Cluster, func(c state.Cluster, due bool) {
 		// Docker creates a volume with its first container, so a new container needs a check too.
-		volumes, containers := volumesOn(c, v.Host), containersOn(c, v.Host)
+		volumes := volumesOn(c, v.Host)
+		containers := containersOn(c, v.Host)
 		unchanged := slices.Equal(volumes, held) && slices.Equal(containers, users)
 		if unchanged && (!due || (!failed && len(volumes) == 0)) {
 			return
 		}
 		err := v.Hold(ctx, volumes)
-		held, users, failed = volumes, containers, err != nil
+		held = volumes
+		users = containers
+		failed = err != nil
 		if failed && ctx.Err() == nil {
 			v.Log.WarnContext(ctx, "cannot protect the volumes of sleeping services from a prune, retrying", "err", err)
 		}

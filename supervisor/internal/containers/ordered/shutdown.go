@@ -49,7 +49,8 @@ func (s *Shutdown) Plan(c state.Cluster, containers []agent.Container) bool {
 			ordered := next.instance.Owner == first.instance.ID || depends.On(c, first.instance, next.instance.Service)
 			// Instances of different revisions can depend on each other.
 			if ordered && !first.follows(next, map[*stop]bool{}) {
-				next.after, needed = append(next.after, first), true
+				next.after = append(next.after, first)
+				needed = true
 			}
 		}
 		if needed {

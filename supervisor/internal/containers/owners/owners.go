@@ -104,7 +104,8 @@ func (f Finder) trace(ctx context.Context, conns []origin.Conn, hopsLeft int, re
 			}
 		case hopsLeft > 0:
 			found, err := f.Ask(ctx, k.Dir, own)
-			hops, errs = append(hops, found...), append(errs, err)
+			hops = append(hops, found...)
+			errs = append(errs, err)
 		}
 	}
 	byServer := map[string][]origin.Hop{}

@@ -24,6 +24,8 @@ func Container(c state.Cluster, s state.Service) state.Container {
 func Lowest(k state.Container) state.Container {
 	// A resize would turn a CPU reservation into a weight.
 	k.Resources.CPUReservation = 0
-	k.Settings.CPUShares, k.Settings.OOMScoreAdjust, k.Settings.OOMKillDisable = previewShares, previewOOMScore, false
+	k.Settings.CPUShares = previewShares
+	k.Settings.OOMScoreAdjust = previewOOMScore
+	k.Settings.OOMKillDisable = false
 	return k
 }

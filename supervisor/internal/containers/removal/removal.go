@@ -143,7 +143,8 @@ func (r Remover) advance(ctx context.Context, k key, at *progress) {
 			Kind: state.EventProjectRemovalBlocked, Severity: state.SeverityWarning,
 			Project: name, Host: r.Host, Reason: excerpt.Head(err.Error(), longest),
 		}})
-		at.reported, err = unreported == nil, errors.Join(err, unreported)
+		at.reported = unreported == nil
+		err = errors.Join(err, unreported)
 	}
 	r.Log.WarnContext(ctx, "cannot finish the removal of a project, retrying", "project", name, "err", err)
 }

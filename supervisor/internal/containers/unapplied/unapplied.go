@@ -72,7 +72,8 @@ func (r Reporter) Run(ctx context.Context, cluster Cluster) error {
 		default:
 			if err := r.recordChanged(ctx, cluster, c, checked); err != nil {
 				r.Log.DebugContext(ctx, "cannot check for settings that are not applied", "err", err)
-				changed, retry = nil, time.After(retryDelay)
+				changed = nil
+				retry = time.After(retryDelay)
 				break
 			}
 			generation = c.Generation()

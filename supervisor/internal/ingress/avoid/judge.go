@@ -160,7 +160,8 @@ func baseline(siblings []*record) float64 {
 		fractions = append(fractions, max(r.badLately, float64(r.bad)/float64(r.good+r.bad+1)))
 	}
 	slices.Sort(fractions)
-	better, sum := fractions[:max(1, len(fractions)/2)], 0.0
+	better := fractions[:max(1, len(fractions)/2)]
+	sum := 0.0
 	for _, f := range better {
 		sum += f
 	}
@@ -169,8 +170,10 @@ func baseline(siblings []*record) float64 {
 
 // classify counts the good and the bad requests of the latest observation.
 func (j *judge) classify(r *record, usual time.Duration) {
-	requests, failed := int(r.counts.Requests), int(r.counts.Errors)
-	slow, hung := 0, 0
+	requests := int(r.counts.Requests)
+	failed := int(r.counts.Errors)
+	slow := 0
+	hung := 0
 	if usual > 0 {
 		late := lateFactor*usual + lateExcess
 		slow = countAbove(r.counts.Buckets, late)
@@ -179,7 +182,8 @@ func (j *judge) classify(r *record, usual time.Duration) {
 	r.good = requests - max(failed, slow)
 	if r.good > 0 {
 		// The instance can be quick, so the others are reports or long polls.
-		slow, hung = 0, 0
+		slow = 0
+		hung = 0
 	}
 	r.bad = max(failed, slow) + hung
 	switch {

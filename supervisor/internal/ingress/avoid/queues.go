@@ -39,7 +39,8 @@ func (t *Tracker) Overloads() map[string]problems.Overload {
 	}
 	overloads := map[string]problems.Overload{}
 	for name, all := range t.queues {
-		first, last := all[0], all[len(all)-1]
+		first := all[0]
+		last := all[len(all)-1]
 		if first.Held == 0 && last.Held == 0 && first.Shed == last.Shed {
 			continue
 		}

@@ -25,7 +25,8 @@ func (j *judge) adjust(site lbconfig.Site) lbconfig.Site {
 		return r != nil && r.out
 	}
 	var out []lbconfig.Server
-	rate, trialFails := 0.0, false
+	rate := 0.0
+	trialFails := false
 	for _, s := range site.Servers {
 		if isOut(s) {
 			s.Weight = 1

@@ -88,7 +88,8 @@ func (t *Tracker) Observe(
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	avoided, judges := map[string]state.Avoidance{}, map[string]*judge{}
+	avoided := map[string]state.Avoidance{}
+	judges := map[string]*judge{}
 	before := t.detours()
 	for _, site := range t.sites {
 		if condition, judged := t.polled[site.Service]; judged {

@@ -46,11 +46,13 @@ func Open(ctx context.Context, p state.DNSProvider, client *http.Client) (*Zone,
 	case p.RFC2136 != nil:
 		u := &rfc2136.Provider{KeyName: p.RFC2136.KeyName, KeyAlg: p.RFC2136.Algorithm, Server: p.RFC2136.Server}
 		u.Key, err = readKey(p.RFC2136.KeyFile)
-		z.provider, z.at = nameServer{u}, u.Server
+		z.provider = nameServer{u}
+		z.at = u.Server
 	case p.Cloudflare != nil:
 		var token string
 		token, err = readKey(p.Cloudflare.TokenFile)
-		z.provider, z.at = openCloudflare(token, client), "Cloudflare"
+		z.provider = openCloudflare(token, client)
+		z.at = "Cloudflare"
 	case p.Route53 != nil:
 		z.provider, err = openRoute53(ctx, *p.Route53)
 		z.at = "Route 53"

@@ -154,17 +154,23 @@ func Update(c state.Cluster, body string, failure error, now time.Time) state.Li
 	}
 	was := c.DomainList
 	if err != nil {
-		cmd.Error, cmd.Held, cmd.Skipped, cmd.SkippedCount = excerpt.Error(err, 300), was.Held, was.Skipped, was.SkippedCount
+		cmd.Error = excerpt.Error(err, 300)
+		cmd.Held = was.Held
+		cmd.Skipped = was.Skipped
+		cmd.SkippedCount = was.SkippedCount
 		return cmd
 	}
 	if len(lost) > max(smallLoss, was.Acknowledged) && (2*len(lost) >= listed || (was.Held > 0 && len(lost) >= was.Held)) {
 		// New names must not end the hold, and must not exceed the limit together with the held ones.
-		cmd.Held, lost, add = len(lost), nil, add[:min(len(add), max(0, Max-listed))]
+		cmd.Held = len(lost)
+		lost = nil
+		add = add[:min(len(add), max(0, Max-listed))]
 	}
 	cmd.Add, cmd.Remove = add, append(cmd.Remove, lost...)
 	cmd.Forget = slices.DeleteFunc(cmd.Forget, func(name string) bool { return l.names[name] })
 	slices.SortFunc(l.skipped, func(a, b state.SkippedDomain) int { return strings.Compare(a.Name, b.Name) })
-	cmd.Skipped, cmd.SkippedCount = l.skipped[:min(len(l.skipped), maxSkipped)], len(l.skipped)
+	cmd.Skipped = l.skipped[:min(len(l.skipped), maxSkipped)]
+	cmd.SkippedCount = len(l.skipped)
 	return cmd
 }
 

@@ -156,11 +156,14 @@ func (l Limits) Status(d state.Domain) (status, reason string) {
 	due := urgencyOf(d, l.ca, l.now) != notDue
 	switch {
 	case due && hasTeamFault(d):
-		status, reason = Failing, d.Astray
+		status = Failing
+		reason = d.Astray
 	case due && d.Astray != "":
-		status, reason = WaitingForDNS, d.Astray
+		status = WaitingForDNS
+		reason = d.Astray
 	case due && d.Order.Failures > 0:
-		status, reason = Failing, d.Order.Error
+		status = Failing
+		reason = d.Order.Error
 	case due && (d.Order.Began.IsZero() || !d.Order.Ended.IsZero()):
 		status, reason = Ordering, l.Wait(d)
 	case due:

@@ -98,7 +98,8 @@ func (g *Guard) Run(ctx context.Context) error {
 		loops.Go(func() { g.followSources(ctx) })
 		loops.Go(func() { g.followSightings(ctx) })
 	}
-	saved, failing := "", false
+	saved := ""
+	failing := false
 	for {
 		_, changed := g.Current()
 		next := tick.Next(checkInterval)

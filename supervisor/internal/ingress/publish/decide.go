@@ -66,7 +66,8 @@ func decide(c state.Cluster, healths map[string]health, now time.Time) state.Pla
 	}
 	var staying, stable, fresh, draining, outdated []string
 	for _, h := range candidates(c) {
-		health, published := healths[h.Name], slices.Contains(c.Publication.Hosts, h.Name)
+		health := healths[h.Name]
+		published := slices.Contains(c.Publication.Hosts, h.Name)
 		age := now.Sub(health.since)
 		switch {
 		case !health.serves && (!published || h.IsLost() || age >= withdrawAfter):

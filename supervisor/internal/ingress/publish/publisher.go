@@ -58,7 +58,8 @@ func (p Publisher) Lead(ctx context.Context) error {
 			if err := t.step(ctx, p.Look()); err != nil && ctx.Err() == nil {
 				p.Logger.WarnContext(ctx, "cannot record the public address, retrying", "err", err)
 			}
-			changed, next = nil, tick.Next(time.Second)
+			changed = nil
+			next = tick.Next(time.Second)
 		}
 		select {
 		case <-ctx.Done():
@@ -125,7 +126,8 @@ func (t *term) step(ctx context.Context, v problems.View) error {
 	if err := t.Log.Propose(ctx, result); err != nil {
 		return err
 	}
-	t.last, t.due = u, due
+	t.last = u
+	t.due = due
 	return nil
 }
 

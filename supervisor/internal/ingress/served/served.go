@@ -44,7 +44,8 @@ func (t Totals) add(service string, counts accesslog.Counts) {
 // ByService returns the responses in a host's report by service. If the report has no
 // entry for a service, the traffic of the service's instances is used instead.
 func ByService(c state.Cluster, traffic map[string]accesslog.Counts) Totals {
-	all, reported := Totals{}, DecodeTotals(traffic)
+	all := Totals{}
+	reported := DecodeTotals(traffic)
 	for service, counts := range reported {
 		all.add(service, counts)
 	}
@@ -93,9 +94,11 @@ func FirstStart(c state.Cluster, service string) (first bool) {
 			first = first || slices.Contains(e.Change.Added, service)
 		case e.Service != service:
 		case e.Kind == state.EventHeld:
-			first, heldAtZero = first || e.Was == 0, e.Count == 0
+			first = first || e.Was == 0
+			heldAtZero = e.Count == 0
 		case e.Kind == state.EventReleased:
-			first, heldAtZero = first || heldAtZero, false
+			first = first || heldAtZero
+			heldAtZero = false
 		case e.Kind == state.EventServiceStarted, e.Kind == state.EventScaledOut && e.Decision != nil && e.Decision.From == 0:
 			first = true
 		case e.Kind == state.EventInstanceReady, e.Kind == state.EventContainerAdopted:

@@ -20,7 +20,8 @@ const (
 
 // MayBeDown reports whether a host, its Docker or its services may be down by plan.
 func MayBeDown(c state.Cluster, h state.Host, now time.Time) bool {
-	r, m := h.Reboot, c.Maintenance
+	r := h.Reboot
+	m := c.Maintenance
 	switch {
 	case m.Holds(h.Name) && m.Phase != state.MaintenanceDraining:
 		// The round fails if a phase takes too long.

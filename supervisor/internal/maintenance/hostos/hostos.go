@@ -66,7 +66,8 @@ func (m *Machine) read(name string) string {
 func (m *Machine) boot() string {
 	const startTime = 19
 	_, rest, _ := strings.Cut(m.read("proc/1/stat"), ") ")
-	id, fields := m.read("proc/sys/kernel/random/boot_id"), strings.Fields(rest)
+	id := m.read("proc/sys/kernel/random/boot_id")
+	fields := strings.Fields(rest)
 	if len(fields) > startTime {
 		id += "-" + fields[startTime]
 	}
@@ -82,7 +83,8 @@ func (m *Machine) Works() bool { return m.Responds() }
 // Run refreshes the facts until ctx is canceled.
 func (m *Machine) Run(ctx context.Context) error {
 	for {
-		facts, pause := m.Facts(), 5*time.Minute
+		facts := m.Facts()
+		pause := 5 * time.Minute
 		if booted, known := bootTime(); known {
 			facts.RebootDue = m.rebootDue(booted)
 		}

@@ -31,7 +31,8 @@ func (p *Provider) create(ctx context.Context, name string, userData []byte) err
 	var failures []string
 	for _, serverType := range p.config.ServerTypes {
 		for _, location := range p.config.Locations {
-			order.ServerType, order.Location = &hcloud.ServerType{Name: serverType}, &hcloud.Location{Name: location}
+			order.ServerType = &hcloud.ServerType{Name: serverType}
+			order.Location = &hcloud.Location{Name: location}
 			tryNext, err := p.place(ctx, order)
 			if err == nil {
 				return nil

@@ -204,7 +204,8 @@ func (m *Machine) Next(in Input) Action {
 func (m *Machine) Done(a Action) {
 	switch a.Kind {
 	case Checkpoint:
-		m.checkpointed, m.mark = a.Step.Version, 0
+		m.checkpointed = a.Step.Version
+		m.mark = 0
 	case ReadControl:
 		m.control = a.Limits
 	}

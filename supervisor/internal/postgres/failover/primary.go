@@ -50,7 +50,8 @@ func (t turn) primary() Action {
 	}
 	s, connected := t.sender()
 	if connected && (s.Flushed >= t.Server.Position || s.Flushed > t.position) {
-		t.heard, t.position = t.Now, s.Flushed
+		t.heard = t.Now
+		t.position = s.Flushed
 	}
 	if !connected || t.confirmed(s) >= t.awaited {
 		t.awaited, t.awaitedSince = t.Server.Position, t.Now
@@ -72,7 +73,8 @@ func (t turn) primary() Action {
 		t.reported = t.Now
 	}
 	if first.Kind == LimitSlots {
-		t.limited, t.limit = t.Now, first.Bytes
+		t.limited = t.Now
+		t.limit = first.Bytes
 	}
 	return first
 }
@@ -123,23 +125,30 @@ func (t turn) leave() Action {
 		return Action{}
 	}
 	standby, _ := t.Cluster.StandbyOf(t.Service)
-	why, pause := t.syncObstacle(), rejoinBackoff
+	why := t.syncObstacle()
+	pause := rejoinBackoff
 	switch unleased := t.heldFor("unleased", !t.leased(), keeperLimit); {
 	case why != "":
 	case t.pair.Sync == state.SyncOn && t.Server.WaitsFor != t.name():
-		why, pause = "synchronous_standby_names was changed", rejoinDelay
+		why = "synchronous_standby_names was changed"
+		pause = rejoinDelay
 	case t.unfit() != "":
-		why, pause = unfitPrefix+t.unfit(), rejoinDelay
+		why = unfitPrefix + t.unfit()
+		pause = rejoinDelay
 	case unleased:
 		why = "the container that keeps the primary's lease does not work"
 	case !standby.Active():
-		why, pause = "the standby has stopped", rejoinDelay
+		why = "the standby has stopped"
+		pause = rejoinDelay
 	case t.silent():
-		why, pause = fmt.Sprintf("the standby has not responded for %s", silenceLimit), rejoinDelay
+		why = fmt.Sprintf("the standby has not responded for %s", silenceLimit)
+		pause = rejoinDelay
 	case t.delaying():
-		why, pause = fmt.Sprintf("the standby delayed commits for more than %s", delayLimit), delayPause
+		why = fmt.Sprintf("the standby delayed commits for more than %s", delayLimit)
+		pause = delayPause
 	case !t.Cluster.SurvivesHostLoss():
-		why, pause = "the cluster would have no quorum after the loss of another host", rejoinDelay
+		why = "the cluster would have no quorum after the loss of another host"
+		pause = rejoinDelay
 	default:
 		return Action{}
 	}
@@ -232,7 +241,8 @@ func (t turn) report() Action {
 		return Action{}
 	}
 	a := t.step(state.StepReport, "")
-	a.Step.Streaming, a.Step.Lag = streaming, lag
+	a.Step.Streaming = streaming
+	a.Step.Lag = lag
 	return a
 }
 

@@ -129,7 +129,9 @@ func (v scene) overdue() (all []Session) {
 // roots maps each PID to the session that it ultimately waits for. Among several, that is the session with the
 // oldest transaction. Sessions that only wait for each other are omitted, because the server ends deadlocks.
 func (v scene) roots() map[int]Session {
-	byPID, roots, seen := map[int]Session{0: {}}, map[int]Session{}, map[int]bool{}
+	byPID := map[int]Session{0: {}}
+	roots := map[int]Session{}
+	seen := map[int]bool{}
 	for _, s := range v.sessions {
 		byPID[s.PID] = s
 	}
@@ -166,7 +168,8 @@ type queue struct {
 
 // queues returns the queues that a job has or may have a part in.
 func (v scene) queues() (all []queue) {
-	roots, waiting := v.roots(), map[int][]Session{}
+	roots := v.roots()
+	waiting := map[int][]Session{}
 	for _, s := range v.sessions {
 		if root, found := roots[s.PID]; found && s.Wait != "" && !s.Internal {
 			waiting[root.PID] = append(waiting[root.PID], s)

@@ -148,13 +148,17 @@ func (w *watch) identify(ctx context.Context, server Server, sessions []Session)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	complete = true
-	current, clients := map[string]bool{}, map[netip.AddrPort][]string{}
+	current := map[string]bool{}
+	clients := map[netip.AddrPort][]string{}
 	for n, s := range sessions {
 		owner, traced := w.owners[s.ID]
 		name, named := w.tables[s.Table]
-		sessions[n].owner, sessions[n].tableName, current[s.ID] = owner, name, true
+		sessions[n].owner = owner
+		sessions[n].tableName = name
+		current[s.ID] = true
 		if s.Client.IsValid() && owner == "" {
-			clients[s.Client], complete = append(clients[s.Client], s.ID), complete && traced
+			clients[s.Client] = append(clients[s.Client], s.ID)
+			complete = complete && traced
 			sessions[n].tracing = !traced
 		}
 		if s.Table.OID != 0 && !named {

@@ -22,7 +22,8 @@ func architectureOf(s state.Service) string {
 
 // checkArchitecture applies the rule of state.Cluster.SuitsFiles to the archive of another cluster.
 func (r *Replay) checkArchitecture(s state.Service) error {
-	written, here := r.labels[r.chain.ID].Architecture, architectureOf(s)
+	written := r.labels[r.chain.ID].Architecture
+	here := architectureOf(s)
 	if written == "" || written == here {
 		return nil
 	}

@@ -60,7 +60,8 @@ func (v *Archiver) audit(ctx context.Context, service, chain string) error {
 	if len(h.Bases) == 0 || h.Forked || slices.ContainsFunc(h.Targets(), func(t string) bool { return !configured(c, service, t) }) {
 		return nil
 	}
-	settings, place := c.BackupSettingsOf(service), placeOf(c.ID, service)
+	settings := c.BackupSettingsOf(service)
+	place := placeOf(c.ID, service)
 	var targets []backup.Target
 	stored := map[string]bool{}
 	for _, name := range h.Targets() {

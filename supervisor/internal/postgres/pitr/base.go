@@ -118,7 +118,8 @@ func (v *Archiver) takeBase(ctx context.Context, service, container string, h st
 // writeBase returns both a backup and an error if only some targets have the backup.
 func (v *Archiver) writeBase(ctx context.Context, service, container string, h state.Chain) (*state.BaseBackup, error) {
 	c, _ := v.Cluster.Current()
-	s, place := c.For(service).Spec.Services[service], placeOf(c.ID, service)
+	s := c.For(service).Spec.Services[service]
+	place := placeOf(c.ID, service)
 	if s.Backup == nil {
 		return nil, fmt.Errorf("%s has no x-backup key", service)
 	}
@@ -150,7 +151,8 @@ func (v *Archiver) writeBase(ctx context.Context, service, container string, h s
 	a, _ := c.Archives.Get(service)
 	_, forked := forkedChain(a)
 	d := &baseDumper{server: p, label: label{Chain: h.ID, Source: h.Source, Signer: h.Signer, Diverged: forked && c.Unreconciled()}}
-	d.label.Timeline, d.label.Architecture = h.LastTimeline().ID, architectureOf(s)
+	d.label.Timeline = h.LastTimeline().ID
+	d.label.Architecture = architectureOf(s)
 	m, copies, err := backup.Job{
 		Place: place, ID: id, Recipients: s.Backup.EncryptTo, Targets: targets, Dumper: d, Signer: signer,
 		LowPriority: s.Backup.LowPriority, Hold: true, Stall: c.BackupSettingsOf(service).StallTimeout, Now: v.Cluster.Now,
@@ -201,7 +203,8 @@ func recordedBases(c state.Cluster, service string) (known map[string]bool, expe
 	}
 	for _, h := range a.Chains {
 		for _, b := range h.Bases {
-			known[b.ID], expected = true, max(expected, b.Proof.Size)
+			known[b.ID] = true
+			expected = max(expected, b.Proof.Size)
 		}
 	}
 	return known, expected
@@ -306,7 +309,8 @@ func removeFrom(ctx context.Context, t backup.Target, place backup.Place, h stat
 		}
 	}
 	// Later WAL may be from another copy of the state, if the chain was closed without its receiver.
-	dir, floor := chainDir(place, h.ID), min(walFloor(h), h.Head().End)
+	dir := chainDir(place, h.ID)
+	floor := min(walFloor(h), h.Head().End)
 	pieces, err := listPieces(ctx, []backup.Target{t}, dir)
 	for _, p := range pieces {
 		if err == nil && min(p.to, h.TimelineEnd(p.timeline.ID)) <= floor {

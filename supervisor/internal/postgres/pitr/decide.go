@@ -46,7 +46,8 @@ func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 		// A stopping instance still sends its last WAL.
 		for i := range c.Replicas(a.Service) {
 			if (u.Host == "" || i.Host == u.Host) && (i.Phase == state.Ready || (u.Instance == "" && i.Container != "")) {
-				u.Host, u.Instance = i.Host, i.ID
+				u.Host = i.Host
+				u.Instance = i.ID
 			}
 		}
 		for _, h := range a.Chains {
@@ -151,10 +152,12 @@ func BaseDue(a state.Archive, h state.Chain, every time.Duration, now time.Time)
 
 // walFloor returns the position before which no remaining base backup needs WAL.
 func walFloor(h state.Chain) state.LSN {
-	floor, needed := ^state.LSN(0), false
+	floor := ^state.LSN(0)
+	needed := false
 	for _, b := range h.Bases {
 		if !b.Expired {
-			floor, needed = min(floor, h.Source.SegmentStart(b.Start)), true
+			floor = min(floor, h.Source.SegmentStart(b.Start))
+			needed = true
 		}
 	}
 	if !needed && h.Open() {

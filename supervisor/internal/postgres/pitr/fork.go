@@ -64,9 +64,12 @@ func foreignPiece(ctx context.Context, sorted []piece, dir, signer string, s spo
 // state. A newly opened target is listed in full. After that, only a piece that starts where the
 // next upload will start can be new, as when a snapshot with memory has resumed.
 func (u *uploader) checkFork(ctx context.Context, c state.Cluster, h state.Chain) error {
-	dir, prefix := chainDir(placeOf(c.ID, u.service), u.chain), fmt.Sprintf("%016X-", uint64(u.copy.End))
+	dir := chainDir(placeOf(c.ID, u.service), u.chain)
+	prefix := fmt.Sprintf("%016X-", uint64(u.copy.End))
 	if settings := c.BackupSettingsOf(u.service); u.target == nil || u.settings != settings {
-		u.target, u.settings, prefix = u.Target(settings, u.copy.Target, 0), settings, ""
+		u.target = u.Target(settings, u.copy.Target, 0)
+		u.settings = settings
+		prefix = ""
 	}
 	names, err := backup.NamesWithPrefix(ctx, u.target, dir, prefix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -85,7 +85,8 @@ func listPieces(ctx context.Context, targets []backup.Target, dir string) (all [
 				continue
 			}
 			if _, seen := index[name]; !seen {
-				index[name], all = len(all), append(all, piece{span: s})
+				index[name] = len(all)
+				all = append(all, piece{span: s})
 			}
 			all[index[name]].targets = append(all[index[name]].targets, t)
 		}
@@ -112,7 +113,8 @@ func cover(sorted []piece, from, end state.LSN) (run []piece, gap *state.WALGap)
 			}
 			break
 		}
-		run, at = append(run, best), best.to
+		run = append(run, best)
+		at = best.to
 	}
 	if at < end {
 		return run, &state.WALGap{From: at, To: end, After: lastBefore(sorted, at)}
@@ -138,7 +140,8 @@ func gapsIn(sorted []piece, from, end state.LSN) (all []state.WALGap) {
 		if gap == nil {
 			break
 		}
-		all, from = append(all, *gap), gap.To
+		all = append(all, *gap)
+		from = gap.To
 	}
 	return all
 }
@@ -153,7 +156,8 @@ func isDamage(err error) bool {
 // damaged reports whether every copy is missing or damaged.
 func (p piece) read(ctx context.Context, dir, signer string, keys backup.Keys) (data []byte, damaged bool, err error) {
 	file := cmp.Or(p.file, &p.span)
-	name, size := path.Join(dir, file.name()), int64(file.to-file.from)
+	name := path.Join(dir, file.name())
+	size := int64(file.to - file.from)
 	damaged = true
 	for _, t := range p.targets {
 		// Data that does not compress grows slightly.
@@ -164,7 +168,8 @@ func (p piece) read(ctx context.Context, dir, signer string, keys backup.Keys) (
 		if failed == nil {
 			return data[:p.to-p.from], false, nil
 		}
-		damaged, err = damaged && isDamage(failed), errors.Join(err, fmt.Errorf("%s: %w", t, failed))
+		damaged = damaged && isDamage(failed)
+		err = errors.Join(err, fmt.Errorf("%s: %w", t, failed))
 	}
 	return nil, damaged, err
 }

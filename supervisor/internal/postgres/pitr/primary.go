@@ -63,7 +63,8 @@ func (t *slotKeeper) run(ctx context.Context) {
 func (t *slotKeeper) check(ctx context.Context, c state.Cluster) state.ArchiveServer {
 	a, _ := c.Archives.Get(t.service)
 	status := a.Server
-	status.Streaming, status.Error = false, ""
+	status.Streaming = false
+	status.Error = ""
 	p, err := newServer(t.Containers, t.container, c.For(t.service).Spec.Services[t.service])
 	if err == nil {
 		err = t.reconcile(ctx, c, p, &status)
@@ -98,7 +99,8 @@ func (t *slotKeeper) observe(ctx context.Context, p *server) (facts, error) {
 			t.measured = time.Now()
 		}
 	}
-	f.mount, f.free = t.mount, t.free
+	f.mount = t.mount
+	f.free = t.free
 	return f, err
 }
 
@@ -194,7 +196,8 @@ func (t *slotKeeper) limitSlots(ctx context.Context, p *server, f facts, limit i
 		// The setting applies to the standby's slot too. The daemon still enforces the buffer.
 		limit = f.StandbyRetention(f.free + f.Slots.Retained())
 	}
-	foreign, owned := f.Slots.Foreign(), status.LimitsSlots || admin.IsStandbyRetention(f.SlotLimit)
+	foreign := f.Slots.Foreign()
+	owned := status.LimitsSlots || admin.IsStandbyRetention(f.SlotLimit)
 	switch {
 	case foreign && owned:
 		limit = 0

@@ -97,7 +97,8 @@ func (v *Archiver) runReceivers(ctx context.Context) {
 		specs, images, err := v.prepareSpools(ctx, c)
 		if all := fmt.Sprint(specs); connected && (all != synced || time.Since(syncedAt) >= receiversEvery) {
 			failed := v.syncReceivers(ctx, specs, images)
-			synced, syncedAt = all, time.Now()
+			synced = all
+			syncedAt = time.Now()
 			if v.startError.Store(&failed); failed == nil && err == nil {
 				err = v.removeSpools(c)
 			}
@@ -182,7 +183,8 @@ func writeIfChanged(name, text string) error {
 // the buffer is almost full, one target is enough, so that a target that is down does not
 // stop the others, and former targets do not count.
 func (v *Archiver) trimSpools(c state.Cluster, service string, chains []state.Chain, buffer int64) error {
-	dir, used := filepath.Join(v.Root, service), int64(0)
+	dir := filepath.Join(v.Root, service)
+	used := int64(0)
 	for _, h := range chains {
 		segments, err := v.spoolOf(service, h).segments()
 		if err != nil {
@@ -203,7 +205,8 @@ func (v *Archiver) trimSpools(c state.Cluster, service string, chains []state.Ch
 		if h.Open() {
 			least += 3
 		}
-		end, s := h.Head().End, v.spoolOf(service, h)
+		end := h.Head().End
+		s := v.spoolOf(service, h)
 		switch {
 		case used < limit*3/4:
 			for _, to := range h.Copies {
@@ -234,7 +237,8 @@ func (v *Archiver) removeSpools(c state.Cluster) error {
 			continue
 		}
 		entries, failed := os.ReadDir(dir)
-		needed, err = true, errors.Join(err, failed)
+		needed = true
+		err = errors.Join(err, failed)
 		for _, e := range entries {
 			if e.IsDir() && !slices.ContainsFunc(chains, func(h state.Chain) bool { return h.ID == e.Name() }) {
 				err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))

@@ -107,7 +107,8 @@ func (s *scanner) load(at state.LSN) error {
 	if errors.Is(err, io.EOF) || (err == nil && state.LSN(binary.LittleEndian.Uint64(s.page[8:])) != start) {
 		return errEnd
 	}
-	s.pageAt, s.loaded = start, err == nil
+	s.pageAt = start
+	s.loaded = err == nil
 	return err
 }
 
@@ -167,7 +168,8 @@ func (s *scanner) record(at state.LSN) (next state.LSN, ended time.Time, err err
 		part = part[:min(len(part), length-done)]
 		copy(head[min(done, len(head)):], part)
 		sum = crc32.Update(sum, s.table, part[min(max(recordHeader-done, 0), len(part)):])
-		done, at = done+len(part), at+state.LSN(len(part))
+		done = done + len(part)
+		at = at + state.LSN(len(part))
 	}
 	if crc32.Update(sum, s.table, head[:crcOffset]) != binary.LittleEndian.Uint32(head[crcOffset:]) {
 		return 0, ended, errEnd
@@ -204,7 +206,8 @@ func transactionEnd(info byte, data []byte) time.Time {
 	// Tagged headers precede the data. The header with the data's length comes last.
 	const shortData, longData, origin, topLevel = 255, 254, 253, 252
 	for len(data) > 0 {
-		tag, size := data[0], 0
+		tag := data[0]
+		size := 0
 		switch tag {
 		case shortData:
 			size = 2

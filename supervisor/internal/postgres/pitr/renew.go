@@ -26,7 +26,8 @@ func Renewal(c state.Cluster, s state.Service, home string, open []state.Chain, 
 	if len(open) > 0 {
 		current = open[len(open)-1].Receiver
 	}
-	next.Receiver, next.Recipients = receiverFor(c, s, home, current), s.Backup.EncryptTo
+	next.Receiver = receiverFor(c, s, home, current)
+	next.Recipients = s.Backup.EncryptTo
 	for _, target := range targetsOf(s.Backup) {
 		next.Copies = append(next.Copies, state.ChainCopy{Target: target})
 	}
@@ -58,7 +59,8 @@ func renewal(c state.Cluster, open []state.Chain, next state.Chain, keep time.Du
 	if len(open) == 0 {
 		return "", true
 	}
-	oldest, newest := open[0], open[len(open)-1]
+	oldest := open[0]
+	newest := open[len(open)-1]
 	receiver, _ := c.Hosts.Get(newest.Receiver)
 	awaited := newest.InBuckets() && receiver.IsLost() && now.Sub(receiver.Lost) < receiverGrace
 	fits := sameArchive(newest, next) && (newest.Receiver == next.Receiver || awaited)

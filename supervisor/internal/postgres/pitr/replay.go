@@ -178,7 +178,8 @@ func (r *Replay) start(ctx context.Context, s state.Service, scratch Scratch, fo
 			if used {
 				return job, r.checkDamage(err, listErr, found)
 			}
-			errs, damaged = append(errs, err), damaged && isDamage(err)
+			errs = append(errs, err)
+			damaged = damaged && isDamage(err)
 			r.notes = append(r.notes, fmt.Sprintf("skipped %s in %s: %s", job.base.ID, t, summary(err)))
 		}
 		if damaged {

@@ -34,7 +34,9 @@ func (r *Replay) Resolve(ctx context.Context) error {
 		return r.resolveForeign(ctx)
 	}
 	r.Progress.Enter("flush")
-	began, grew, end := time.Now(), time.Now(), state.LSN(0)
+	began := time.Now()
+	grew := time.Now()
+	end := state.LSN(0)
 	for {
 		c, changed := r.Cluster.Current()
 		r.place = placeOf(c.ID, point.Service)
@@ -43,7 +45,8 @@ func (r *Replay) Resolve(ctx context.Context) error {
 			return errors.New(plan.Unrestorable(r.archive, point))
 		}
 		if head := r.chain.Head(); head.End != end {
-			end, grew = head.End, time.Now()
+			end = head.End
+			grew = time.Now()
 		}
 		if done, err := r.arrived(c, time.Since(began), time.Since(grew)); done || err != nil {
 			return err
@@ -92,7 +95,8 @@ func lastSecond(t time.Time) string { return t.Add(-1).UTC().Format(time.RFC3339
 // with, or empty.
 func StoredUntil(ctx context.Context, t backup.Target, location, signedBy string) (time.Time, error) {
 	r := Replay{Target: func(string) backup.Target { return t }}
-	r.Task.From, r.Task.SignedBy = location, signedBy
+	r.Task.From = location
+	r.Task.SignedBy = signedBy
 	err := r.resolveForeign(ctx)
 	if _, empty := errors.AsType[emptyArchive](err); empty {
 		return time.Time{}, nil
@@ -109,16 +113,19 @@ type emptyArchive struct{ error }
 
 // resolveForeign reads an archive that the cluster has no record of from its target.
 func (r *Replay) resolveForeign(ctx context.Context) error {
-	location, only := strings.TrimRight(r.Task.From, "/"), ""
+	location := strings.TrimRight(r.Task.From, "/")
+	only := ""
 	if archive, chain := path.Split(location); strings.HasSuffix(archive, ".wal/") {
-		location, only = strings.TrimSuffix(archive, "/"), chain
+		location = strings.TrimSuffix(archive, "/")
+		only = chain
 	}
 	rest, service := path.Split(location)
 	name, cluster := path.Split(strings.TrimSuffix(rest, "/"))
 	if name = strings.TrimSuffix(name, "/"); name == "" {
 		return errors.New("invalid archive location: expected TARGET/CLUSTER/SERVICE")
 	}
-	r.place, r.archive = placeOf(cluster, strings.TrimSuffix(service, ".wal")), state.Archive{Service: service}
+	r.place = placeOf(cluster, strings.TrimSuffix(service, ".wal"))
+	r.archive = state.Archive{Service: service}
 	t := r.Target(name)
 	files, err := t.Names(ctx, chainDir(r.place, ""))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -219,7 +226,8 @@ func (r *Replay) Audit(ctx context.Context) (err error) {
 		found := state.RecordReplay{Service: r.archive.Service, Chain: h.ID}
 		for _, g := range gapsIn(ownPieces(h, pieces), walFloor(h), h.Head().End) {
 			if !slices.ContainsFunc(h.Gaps, func(known state.WALGap) bool { return known.From <= g.From && g.To <= known.To }) {
-				found.Gaps, err = append(found.Gaps, g), errors.Join(err, gapError(g))
+				found.Gaps = append(found.Gaps, g)
+				err = errors.Join(err, gapError(g))
 			}
 		}
 		for _, b := range h.Bases {

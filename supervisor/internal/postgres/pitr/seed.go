@@ -166,7 +166,8 @@ func (w *seed) writeWAL(data []byte) error {
 		if err != nil {
 			return err
 		}
-		data, w.at = data[n:], w.at+state.LSN(n)
+		data = data[n:]
+		w.at = w.at + state.LSN(n)
 	}
 	return nil
 }
@@ -196,7 +197,8 @@ func (r *Replay) substitute(ctx context.Context, damage pieceError) (wal []byte,
 			return nil, err
 		}
 		end := min(p.to, damage.to)
-		wal, at = append(wal, data[at-p.from:end-p.from]...), end
+		wal = append(wal, data[at-p.from:end-p.from]...)
+		at = end
 	}
 	if at < damage.to {
 		return nil, damage
@@ -222,7 +224,8 @@ func (r *Replay) readPieces(ctx context.Context, pieces []piece, use func(piece,
 	results := make([]chan result, len(pieces))
 	for k, next := 0, 0; k < len(pieces); k++ {
 		for ; next < min(k+prefetch, len(pieces)); next++ {
-			p, done := pieces[next], make(chan result, 1)
+			p := pieces[next]
+			done := make(chan result, 1)
 			results[next] = done
 			wg.Go(func() {
 				data, damaged, err := p.read(ctx, chainDir(r.place, r.chain.ID), r.chain.Signer, r.keys)

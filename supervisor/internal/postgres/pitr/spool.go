@@ -176,7 +176,8 @@ func (r *spoolReader) readPage(at state.LSN, into []byte) error {
 		if err != nil {
 			return err
 		}
-		into, at = into[n:], at+state.LSN(n)
+		into = into[n:]
+		at = at + state.LSN(n)
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ func (r *Replay) findStop(ctx context.Context, b state.BaseBackup, pieces []piec
 		return pieces[len(pieces)-1].to, nil
 	}
 	candidates := stopCandidates(pieces, b.End)
-	stop, passed := candidates[0].from, false
+	stop := candidates[0].from
+	passed := false
 	err := r.readPieces(ctx, candidates, func(p piece, data []byte) error {
 		pages := piecePages{from: p.from, data: data}
 		return walk(pages, r.chain.Source.SegmentSize, p.from, func(end state.LSN, ended time.Time) bool {
@@ -47,7 +48,8 @@ func (r *Replay) findStop(ctx context.Context, b state.BaseBackup, pieces []piec
 // transaction, or at the position where the base backup is consistent.
 func stopCandidates(pieces []piece, consistent state.LSN) (all []piece) {
 	for k, p := range slices.Backward(pieces) {
-		final, first := k == len(pieces)-1, p.from < consistent
+		final := k == len(pieces)-1
+		first := p.from < consistent
 		if final || first || !p.last.IsZero() || p.file != nil {
 			all = append(all, p)
 		}

@@ -73,7 +73,10 @@ func (u *uploader) run(ctx context.Context) {
 func (u *uploader) follow(h state.Chain) {
 	k := slices.IndexFunc(h.Copies, func(c state.ChainCopy) bool { return c.Target == u.copy.Target })
 	if last := h.LastTimeline().ID; k >= 0 && last != u.timeline {
-		u.copy, u.timeline, u.tried, u.grew = h.Copies[k], last, time.Time{}, time.Now()
+		u.copy = h.Copies[k]
+		u.timeline = last
+		u.tried = time.Time{}
+		u.grew = time.Now()
 	}
 }
 
@@ -114,7 +117,8 @@ func (u *uploader) attempt(ctx context.Context, c state.Cluster, h state.Chain) 
 		}
 		return
 	}
-	u.copy.Error, u.copy.Complete = "", closed
+	u.copy.Error = ""
+	u.copy.Complete = closed
 	task, _ := c.Tasks.Get(u.service)
 	if _, replays := state.ParsePoint(task.Backup); replays {
 		u.copy.Flushed = task.ID

@@ -41,11 +41,13 @@ func (c Catalog) Size() (size int64) {
 
 // index returns the relations of a database by name and by OID.
 func (c Catalog) index(database string) (byName map[string]Relation, byOID map[int64]Relation) {
-	byName, byOID = map[string]Relation{}, map[int64]Relation{}
+	byName = map[string]Relation{}
+	byOID = map[int64]Relation{}
 	for _, db := range c {
 		for _, r := range db.Relations {
 			if db.Name == database {
-				byName[r.Name], byOID[r.OID] = r, r
+				byName[r.Name] = r
+				byOID[r.OID] = r
 			}
 		}
 	}
@@ -74,7 +76,8 @@ func removed(base, after Catalog) (all []Removal) {
 				r := Removal{Database: db.Name, Table: was.Name, Column: column}
 				for name, number := range now.Columns {
 					if now.OID == was.OID && number == was.Columns[column] {
-						r.Renamed, r.RenamedTo = true, name
+						r.Renamed = true
+						r.RenamedTo = name
 					}
 				}
 				all = append(all, r)

@@ -42,7 +42,8 @@ func isolated(job state.Service, spec, other state.Spec) Run {
 		case m.Type == "tmpfs", m.Type == "volume" && m.Source == "":
 		case m.ReadOnly && (m.Copy.ID != "" || (inProject(m, spec) && !written(m, spec) && !written(m, other))):
 		case m.Type == "volume":
-			r.Withheld, m = append(r.Withheld, m.Target), state.Mount{Type: m.Type, Target: m.Target}
+			r.Withheld = append(r.Withheld, m.Target)
+			m = state.Mount{Type: m.Type, Target: m.Target}
 		default:
 			r.Withheld = append(r.Withheld, m.Target)
 			continue

@@ -59,7 +59,8 @@ func Plan(c state.Cluster, spec state.Spec, spare footprint.Spare, private bool)
 	if len(databases) == 0 {
 		return nil, nil, errors.New("a rehearsal needs a PostgreSQL database with x-backup in the active revision")
 	}
-	jobs, controls := assign(spec, databases), assign(deployed(c), databases)
+	jobs := assign(spec, databases)
+	controls := assign(deployed(c), databases)
 	for _, db := range databases {
 		o := Order{Database: db.copy, NewImage: db.newImage, Inputs: spec.Inputs, Private: private}
 		o.Names = slices.DeleteFunc(slices.Clone(db.names), isAddress)
@@ -138,7 +139,8 @@ func databasesOf(active, spec state.Spec) (all []database) {
 		case b.Engine != "postgres":
 			continue
 		case managed:
-			db.copy, db.names = s, []string{state.Unqualify(s.Project, name)}
+			db.copy = s
+			db.names = []string{state.Unqualify(s.Project, name)}
 			db.newImage = s.Container.Image != active.Services[name].Container.Image
 			for _, a := range s.Container.Networks {
 				db.names = append(db.names, a.Aliases...)
@@ -153,7 +155,8 @@ func databasesOf(active, spec state.Spec) (all []database) {
 			// The copy has no network, and its backup may lack the passwords.
 			db.copy.Container.Environment = []string{"PGPORT=" + address.Port(), "POSTGRES_HOST_AUTH_METHOD=trust"}
 			db.copy.Container.Image = external.Login.Image
-			db.names, db.newImage = []string{address.Hostname()}, external.Login.Image != was.Login.Image
+			db.names = []string{address.Hostname()}
+			db.newImage = external.Login.Image != was.Login.Image
 		default:
 			continue
 		}

@@ -45,7 +45,8 @@ func startCheckpointer(ctx context.Context, containers admin.Containers, contain
 // request starts a checkpoint unless one is in progress.
 func (c *checkpointer) request(a failover.Action) {
 	if !c.busy {
-		c.action, c.busy = a, true
+		c.action = a
+		c.busy = true
 		c.requests <- struct{}{}
 	}
 }

@@ -181,7 +181,8 @@ func (w *worker) prepare(ctx context.Context, s state.Service, p state.Pair, dat
 
 // keepEarlierData moves size bytes of data that the primary may lack to a new volume.
 func (w *worker) keepEarlierData(ctx context.Context, c state.Cluster, p state.Pair, data []state.Mount, size int64) error {
-	s, disks := c.Spec.Services[w.service], diskspace.Visible(w.Directories(ctx, nil)...)
+	s := c.Spec.Services[w.service]
+	disks := diskspace.Visible(w.Directories(ctx, nil)...)
 	if err := diskspace.Check(disks, size); err != nil {
 		return fmt.Errorf("%s may have commits that the primary lacks, so free space for a copy, or remove it: %w", data[0].Place(), err)
 	}
@@ -247,7 +248,8 @@ func (w *worker) readControl(ctx context.Context, s state.Service, p state.Pair)
 	defer cancel()
 	mounts := dataMounts(s, p)
 	for k := range mounts {
-		mounts[k].ReadOnly, mounts[k].MustExist = true, true
+		mounts[k].ReadOnly = true
+		mounts[k].MustExist = true
 	}
 	err = w.inHelper(ctx, s, mounts, func(id string) (err error) {
 		limits, err = admin.ControlLimits(ctx, w.Engine, id, p.Origin.Directory)

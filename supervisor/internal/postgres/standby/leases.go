@@ -39,7 +39,8 @@ func (s *Standbys) keepLeases(ctx context.Context) {
 			specs, known, err := s.configureKeepers(c)
 			if all := fmt.Sprint(specs); known && err == nil && (all != synced || (len(specs) > 0 && time.Since(syncedAt) >= listEvery)) {
 				if err = s.syncKeepers(ctx, specs); err == nil {
-					synced, syncedAt = all, time.Now()
+					synced = all
+					syncedAt = time.Now()
 				}
 			}
 			if err != nil && ctx.Err() == nil {

@@ -38,7 +38,9 @@ func (w *worker) observe(ctx context.Context, c state.Cluster, p state.Pair) fai
 	}
 	timeout := queryTimeout
 	if w.server == nil {
-		w.server, w.connected, timeout = admin.Connect(ctx, w.Engine, i.Container, portOf(c, i)), time.Now(), startTimeout
+		w.server = admin.Connect(ctx, w.Engine, i.Container, portOf(c, i))
+		w.connected = time.Now()
+		timeout = startTimeout
 	}
 	query, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -57,7 +59,8 @@ func (w *worker) observe(ctx context.Context, c state.Cluster, p state.Pair) fai
 // measureDisk updates walSpace. Only the first measurement is awaited, because commits may be
 // waiting for the worker's next decision.
 func (w *worker) measureDisk(ctx context.Context, status admin.Status) {
-	first, server := w.measured.IsZero(), w.server
+	first := w.measured.IsZero()
+	server := w.server
 	w.measured = time.Now()
 	w.measuring.Go(func() {
 		free, _, err := server.Disk(ctx, status.Directory)
@@ -74,7 +77,8 @@ func (w *worker) measureDisk(ctx context.Context, status admin.Status) {
 
 func (w *worker) disconnect() {
 	w.server.Close()
-	w.server, w.reserve = nil, false
+	w.server = nil
+	w.reserve = false
 }
 
 // execute carries out an action on the server that was just observed.

@@ -199,7 +199,8 @@ func (t *Tunnels) reconcile(ctx context.Context, c state.Cluster, wanted []Tunne
 		if err := errors.Join(relay.Write(r.dir, r.config), os.MkdirAll(t.Dir(""), 0o755)); err != nil {
 			return err
 		}
-		specs, dirs = append(specs, r.spec), append(dirs, filepath.Base(r.dir))
+		specs = append(specs, r.spec)
+		dirs = append(dirs, filepath.Base(r.dir))
 	}
 	lenders := lendersOf(wanted, t.Host)
 	names = append(names, lenders...)
@@ -217,7 +218,8 @@ func (t *Tunnels) reconcile(ctx context.Context, c state.Cluster, wanted []Tunne
 	if err := sidecar.Sync(ctx, t.Engine, specs); err != nil {
 		return err
 	}
-	t.synced, t.syncedAt = all, time.Now()
+	t.synced = all
+	t.syncedAt = time.Now()
 	if len(wanted) == 0 {
 		return os.RemoveAll(t.Root)
 	}
@@ -262,8 +264,10 @@ func (t *Tunnels) relays(c state.Cluster, wanted []Tunnel, here []Local) (all []
 			all = append(all, tap)
 		}
 	}
-	inlet, needed := t.relay("inlet"), false
-	inlet.spec.Name, inlet.spec.Outside = "supervisord-tunnel", true
+	inlet := t.relay("inlet")
+	needed := false
+	inlet.spec.Name = "supervisord-tunnel"
+	inlet.spec.Outside = true
 	for _, u := range wanted {
 		if u.From != t.Host || u.Host == t.Host {
 			continue
@@ -286,7 +290,9 @@ func (t *Tunnels) relays(c state.Cluster, wanted []Tunnel, here []Local) (all []
 func (t *Tunnels) tap(c state.Cluster, wanted []Tunnel, l Local) (tap planned, needed bool) {
 	tap = t.relay("tap-" + l.Container[:min(12, len(l.Container))])
 	// A restarted container has a new network namespace.
-	tap.spec.Name, tap.spec.Inside, tap.spec.Generation = "supervisord-tap", l.Container, strconv.Itoa(l.PID)
+	tap.spec.Name = "supervisord-tap"
+	tap.spec.Inside = l.Container
+	tap.spec.Generation = strconv.Itoa(l.PID)
 	// A container without an address uses the host's network, where no port may be opened.
 	if t.Identity != "" && l.IP != "" {
 		tap.spec.Command = append(tap.spec.Command, "--listen", ":"+strconv.Itoa(TapPort))
@@ -304,7 +310,8 @@ func (t *Tunnels) tap(c state.Cluster, wanted []Tunnel, l Local) (tap planned, n
 			local := relay.Forward{Listen: socketOf(u), To: loopback(u.Port), Batch: u.Batch}
 			tap.config.Forwards = append(tap.config.Forwards, local)
 		} else {
-			tap.config.Instances, tap.config.Denied = []relay.Instance{{ID: l.Instance, IP: "127.0.0.1"}}, denied(c)
+			tap.config.Instances = []relay.Instance{{ID: l.Instance, IP: "127.0.0.1"}}
+			tap.config.Denied = denied(c)
 			tap.config.Lend = path.Join(socketsDir, relay.LenderSocket(l.Instance))
 		}
 	}

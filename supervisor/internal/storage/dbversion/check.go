@@ -41,7 +41,8 @@ func (e *Error) Hint() string {
 		// Since 18, the official image does not start with a volume at the earlier path.
 		volume += " at /var/lib/postgresql"
 	}
-	goal, exception := "to change the version", "the image can open the data after all"
+	goal := "to change the version"
+	exception := "the image can open the data after all"
 	if changesLibrary(e.from, e.to) {
 		// The server does open the data, so a trial proves nothing.
 		goal = "choose an image that is based on " + e.from.library.base() + ", or, to change the C library"
@@ -67,7 +68,8 @@ func Check(c state.Cluster, next state.Spec, identify func(state.Container) Serv
 			if w.Image == "" || w.Image == s.Container.Image || w.Volatile {
 				continue
 			}
-			from, to := identify(state.Container{Image: w.Image, Named: w.Named, Digest: w.Digest}), identify(s.Container)
+			from := identify(state.Container{Image: w.Image, Named: w.Named, Digest: w.Digest})
+			to := identify(s.Container)
 			if reason := obstacle(from, to); reason != "" {
 				return &Error{service: name, from: from, to: to, storage: m, reason: reason}
 			}

@@ -138,7 +138,8 @@ func (s settings) in(k state.Container, storage state.Mount) persistence {
 // comparableSettings returns the settings of two definitions. If both name the same configuration file, and
 // one revision does not store it, the file counts as unchanged.
 func comparableSettings(a, b definition) (from, to settings) {
-	before, after := a.configuration(), b.configuration()
+	before := a.configuration()
+	after := b.configuration()
 	if a.configurationPath() == b.configurationPath() {
 		before = cmp.Or(before, after)
 		after = cmp.Or(after, before)

@@ -59,12 +59,14 @@ func grower(all []census, over time.Duration) (name string, perDay int64) {
 		if was, measured := first.parts[part]; measured {
 			growth := last.parts[part] - was
 			if rest -= max(0, growth); growth > most {
-				name, most = part, growth
+				name = part
+				most = growth
 			}
 		}
 	}
 	if rest > most {
-		name, most = restPart, rest
+		name = restPart
+		most = rest
 	}
 	return name, int64(float64(most) / span.Hours() * 24)
 }

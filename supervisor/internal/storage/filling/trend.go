@@ -66,7 +66,8 @@ func predict(recent []sample, days []daily) (found trend) {
 	}
 	var peaks, rises []float64
 	for _, d := range days {
-		peaks, rises = append(peaks, d.peak), append(rises, d.rise)
+		peaks = append(peaks, d.peak)
+		rises = append(rises, d.rise)
 	}
 	if !isRoutine(recent, rises) {
 		for _, w := range windows() {
@@ -130,7 +131,8 @@ func (w window) trend(recent []sample) trend {
 				sum += recent[k].used - recent[k-1].used
 			}
 		}
-		growth[n], end = sum, begin
+		growth[n] = sum
+		end = begin
 	}
 	if growth[0]+growth[1] < median(growth)/2 {
 		return trend{} // it has ended, as a build or a pull does

@@ -93,7 +93,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 	var recent []sample
 	for {
 		w.measureSpare(ctx)
-		now, m := time.Now(), w.Machine()
+		now := time.Now()
+		m := w.Machine()
 		if m.DiskBytes > 0 && (len(recent) == 0 || now.Sub(recent[len(recent)-1].at) > sampleEvery-spareEvery/2) {
 			c, _ := w.Cluster.Current()
 			recent = slices.DeleteFunc(recent, func(s sample) bool { return now.Sub(s.at) > keptFor })
@@ -152,7 +153,8 @@ func (w *Watcher) survey(ctx context.Context) {
 	for {
 		limited, cancel := context.WithTimeout(ctx, surveyTimeout)
 		if time.Since(read) >= historyStep {
-			days, read = w.readDays(limited), time.Now()
+			days = w.readDays(limited)
+			read = time.Now()
 		}
 		kept = w.findKept(limited, kept)
 		if c := w.takeCensus(limited); c.used > 0 {
@@ -160,7 +162,9 @@ func (w *Watcher) survey(ctx context.Context) {
 		}
 		cancel()
 		w.mu.Lock()
-		w.days, w.censuses, w.kept = days, censuses, kept
+		w.days = days
+		w.censuses = censuses
+		w.kept = kept
 		w.mu.Unlock()
 		select {
 		case <-ctx.Done():

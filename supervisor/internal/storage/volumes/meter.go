@@ -84,13 +84,15 @@ func (m Meter) check(ctx context.Context, s state.Storage) error {
 	defer cancel()
 	// The daemon's sandbox hides some host directories, so only a launch can find
 	// that a directory is missing.
-	dir, absent := s.Source, s.Missing == state.StorageAbsent
+	dir := s.Source
+	absent := s.Missing == state.StorageAbsent
 	if s.Type == "volume" {
 		path, exists, err := m.Engine.VolumePath(limited, s.Source)
 		if err != nil {
 			return err
 		}
-		dir, absent = path, !exists
+		dir = path
+		absent = !exists
 	}
 	age := min(max(s.Measured.Sub(s.Since), minSizeAge), maxSizeAge)
 	if m.Urgent != nil && m.Urgent() {

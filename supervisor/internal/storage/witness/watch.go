@@ -28,7 +28,8 @@ const (
 // their settings change, and at intervals, until ctx is canceled. Deletions do not rely on it: it makes the problem
 // known before the first deletion is due.
 func (w Witness) Watch(ctx context.Context) {
-	due, checked := map[string]time.Time{}, map[string]string{}
+	due := map[string]time.Time{}
+	checked := map[string]string{}
 	for {
 		settled := w.Cluster.Settled()
 		c, changed := w.Cluster.Current()
@@ -39,11 +40,13 @@ func (w Witness) Watch(ctx context.Context) {
 				input := fmt.Sprint(c.BackupSettingsOf(service), c.For(service).Spec.BackupOf(service).To, c.Supports(stateformat.DataFacts))
 				check := w.checkService
 				if StandsIn(c, service, w.Host) {
-					check, input = w.findAbsent, input+" without its host"
+					check = w.findAbsent
+					input = input + " without its host"
 				}
 				if !time.Now().Before(due[service]) || checked[service] != input {
 					pause := check(ctx, c, service)
-					due[service], checked[service] = time.Now().Add(pause), input
+					due[service] = time.Now().Add(pause)
+					checked[service] = input
 				}
 				wait = min(wait, time.Until(due[service]))
 			}

@@ -21,7 +21,8 @@ const (
 // Decide returns the next change of the pool. It never both adds and removes.
 func (in *Input) Decide() Decision {
 	var d Decision
-	d.From, d.Booting = len(in.Serving)+len(in.Booting), len(in.Booting)
+	d.From = len(in.Serving) + len(in.Booting)
+	d.Booting = len(in.Booting)
 	d.To, d.Demand = d.From, in.Demand.cores(d.From)
 	d.Peak = max(d.Demand, in.History.highest().cores(d.From))
 	now := in.Pack(Change{}, in.Demand, LimitToAdd())
@@ -38,7 +39,8 @@ func (in *Input) Decide() Decision {
 	if now.fits() || (d.Reason != AtMin && d.Reason != Needed) {
 		return d
 	}
-	d.Reason, d.Service = Unsuitable, cmp.Or(append(slices.Sorted(maps.Keys(now.Unplaced)), now.Hot)...)
+	d.Reason = Unsuitable
+	d.Service = cmp.Or(append(slices.Sorted(maps.Keys(now.Unplaced)), now.Hot)...)
 	if in.Demand.Services[d.Service].Reason == Bottleneck {
 		d.Reason = Bottleneck
 	} else if trial := unchanged; in.sizeExpired() {
@@ -84,9 +86,11 @@ func (in *Input) add(d *Decision, before Packing, unsized bool) {
 			d.Reason = cmp.Or(d.Reason, AtMax)
 			return
 		case resumes:
-			d.Host, d.Resume = in.Draining[len(d.Resume)].Name, change.Resumed
+			d.Host = in.Draining[len(d.Resume)].Name
+			d.Resume = change.Resumed
 		case in.Now.Before(in.Status.Retry):
-			d.Reason, d.Until = cmp.Or(d.Reason, Backoff), in.Status.Retry
+			d.Reason = cmp.Or(d.Reason, Backoff)
+			d.Until = in.Status.Retry
 			return
 		case in.Status.Failures > 0 && d.Booting+d.Request > 0:
 			// Machines that never join are billed too, so try one at a time.
@@ -109,27 +113,33 @@ func (in *Input) remove(d *Decision) {
 	case len(in.Booting) > 0:
 		d.Reason = Booting
 	case len(in.Draining) > 0:
-		d.Reason, d.Host = Draining, in.Draining[0].Name
+		d.Reason = Draining
+		d.Host = in.Draining[0].Name
 	case d.From <= in.Spec.Min:
 		d.Reason = AtMin
 	case in.Unmeasured != "":
-		d.Reason, d.Host = MetricsMissing, in.Unmeasured
+		d.Reason = MetricsMissing
+		d.Host = in.Unmeasured
 	case in.Deploying:
 		d.Reason = Deploying
 	default:
 		m, start, needs := in.expendable()
 		if needs != "" {
-			d.Reason, d.Service = Needed, needs
+			d.Reason = Needed
+			d.Service = needs
 			return
 		}
 		observed := in.observedAt(m)
 		switch d.Host = m.Name; {
 		case in.Now.Before(observed):
-			d.Reason, d.Until = Observing, observed
+			d.Reason = Observing
+			d.Until = observed
 		case m.Occupant != "":
-			d.Reason, d.Service = Occupied, m.Occupant
+			d.Reason = Occupied
+			d.Service = m.Occupant
 		case in.Now.Before(start):
-			d.Reason, d.Until = Paid, start
+			d.Reason = Paid
+			d.Until = start
 		default:
 			d.Reason, d.To = Surplus, d.From-1
 		}
@@ -143,7 +153,8 @@ func (in *Input) expendable() (m Machine, start time.Time, service string) {
 		return Machine{}, time.Time{}, service
 	}
 	var needed []state.Host
-	order, peaks := in.removalOrder(), in.History.peaks
+	order := in.removalOrder()
+	peaks := in.History.peaks
 	for n, m := range order {
 		h := m.Host
 		if slices.ContainsFunc(needed, func(o state.Host) bool { return o.CPUs <= h.CPUs && maps.Equal(o.Labels, h.Labels) }) {
@@ -204,7 +215,8 @@ func (in *Input) jobWithout(m Machine) (reason Reason, service string) {
 	if len(in.Jobs) == 0 {
 		return None, ""
 	}
-	with, without := in.Pack(Change{}, in.Demand, limitToRemove()), in.Pack(Change{Without: []string{m.Name}}, in.Demand, limitToRemove())
+	with := in.Pack(Change{}, in.Demand, limitToRemove())
+	without := in.Pack(Change{Without: []string{m.Name}}, in.Demand, limitToRemove())
 	for _, job := range in.Jobs {
 		if with.JobFits[job] && !without.JobFits[job] {
 			return NoRoom, job

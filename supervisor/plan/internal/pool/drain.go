@@ -21,7 +21,8 @@ func (in *Input) observedAt(m Machine) time.Time {
 
 // paidUntil returns the end of the first paid period that a machine's drain can still meet.
 func (in *Input) paidUntil(m Machine) time.Time {
-	at, period := later(in.Now, in.observedAt(m)), in.Spec.Billing
+	at := later(in.Now, in.observedAt(m))
+	period := in.Spec.Billing
 	if period <= drainFrom {
 		return at
 	}
@@ -40,7 +41,8 @@ func (in *Input) drainAt(m Machine) time.Time {
 // startOfDrains returns the time at which the first machine of a queue may start to drain. Machines drain
 // one at a time, so it is early enough for all surplus machines to be gone within their paid periods.
 func (in *Input) startOfDrains(queue []Machine) time.Time {
-	start, earliest := in.drainAt(queue[0]), later(in.Now, in.observedAt(queue[0]))
+	start := in.drainAt(queue[0])
+	earliest := later(in.Now, in.observedAt(queue[0]))
 	if !start.After(earliest) {
 		return start
 	}
@@ -48,7 +50,8 @@ func (in *Input) startOfDrains(queue []Machine) time.Time {
 	var busy, moved time.Duration
 	for n, m := range queue[:in.surplus(queue)] {
 		own := m.MoveTime + moved
-		busy, moved = busy+own+AssumedRemoval, moved+own/time.Duration(max(1, in.Hosts-n-1))
+		busy = busy + own + AssumedRemoval
+		moved = moved + own/time.Duration(max(1, in.Hosts-n-1))
 		if latest := in.paidUntil(m).Add(-busy - drainUntil); latest.Before(start) {
 			start = latest
 		}

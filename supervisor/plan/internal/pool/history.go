@@ -109,7 +109,8 @@ func (h History) Observe(d Demand, window time.Duration) (History, Demand) {
 		h.recent = h.recent[1:]
 	}
 	// Adding follows the minimum and removing follows the mean, so noise widens the gap between them.
-	sustained, mean := d.clone(), d.clone()
+	sustained := d.clone()
+	mean := d.clone()
 	for name, least := range d.Services {
 		sum := 0.
 		for _, earlier := range h.recent {
@@ -137,7 +138,8 @@ func (h History) withPeak(d Demand, window time.Duration) History {
 		for host, cores := range h.peaks[last].Fixed {
 			d.Fixed[host] = max(d.Fixed[host], cores)
 		}
-		d.At, h.peaks = h.peaks[last].At, h.peaks[:last]
+		d.At = h.peaks[last].At
+		h.peaks = h.peaks[:last]
 	}
 	h.peaks = append(slices.Clip(h.peaks), peak{d, d.cores(0)})
 	return h

@@ -80,7 +80,8 @@ func (p *dispatcher) scan(ctx context.Context) time.Duration {
 		p.site, p.limits = *site.Ingress, domains.LimitsOf(p.cluster, p.Cluster.Now())
 		p.queue = p.limits.Due(p.cluster)
 	}
-	due, changed := map[string]bool{}, map[string]string{}
+	due := map[string]bool{}
+	changed := map[string]string{}
 	for _, d := range p.queue {
 		due[d.Name] = true
 		if a := p.attempts[d.Name]; a == nil {
@@ -143,13 +144,17 @@ func (p *dispatcher) check(ctx context.Context, name string, a *attempt) {
 	if p.checks >= maxChecks {
 		return
 	}
-	cluster, site := p.cluster.ID, p.site
+	cluster := p.cluster.ID
+	site := p.site
 	p.start(ctx, a, &p.checks, func() func() {
 		astray := ""
 		if !site.Domains.SkipCheck {
 			astray = p.Network.Check(ctx, cluster, site, name)
 		}
-		return func() { a.checked, a.astray = time.Now(), astray }
+		return func() {
+			a.checked = time.Now()
+			a.astray = astray
+		}
 	})
 }
 

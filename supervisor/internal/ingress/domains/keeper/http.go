@@ -46,7 +46,8 @@ func get(ctx context.Context, origin, host, path string, header http.Header, lim
 	if err != nil {
 		return nil, "", err
 	}
-	r.Host, r.Header = host, header
+	r.Host = host
+	r.Header = header
 	r.Header.Set("User-Agent", "supervisord")
 	// With keep-alive, a server must mark the end of its response.
 	transport := &http.Transport{DisableCompression: true, MaxResponseHeaderBytes: 64 << 10}
@@ -148,7 +149,8 @@ func (h HTTP) Check(ctx context.Context, cluster string, site lbconfig.Ingress, 
 	site.Health.Host = ""
 	// Without the site's own addresses, the check is only stricter.
 	own, _ := h.addresses(ctx, site.HealthHost())
-	passed, excused := false, ""
+	passed := false
+	excused := ""
 	for _, a := range addresses[:min(len(addresses), maxAddresses)] {
 		ours := slices.Contains(own, a)
 		// A customer must not make the leader connect to the hosts' private networks.

@@ -105,7 +105,8 @@ func (k Keeper) followList(ctx context.Context) bool {
 		}
 		text, err := k.Network.Read(ctx, i.Address, *site.Ingress)
 		if reads++; err == nil {
-			body, failure = text, nil
+			body = text
+			failure = nil
 			break
 		}
 		if failure = cmp.Or(failure, err); reads == maxReads {
@@ -161,7 +162,8 @@ func (k Keeper) followRenewals(ctx context.Context) {
 		for name := range began.Domains.All() {
 			c, _ := k.Cluster.Current()
 			d, _ := c.Domains.Get(name)
-			cert, t := d.Certificate, c.Spec.TLS
+			cert := d.Certificate
+			t := c.Spec.TLS
 			if !d.Served() || t == nil || t.CA != cert.CA || !k.Cluster.Now().Before(cert.RenewAt) {
 				continue
 			}

@@ -36,7 +36,8 @@ func (s *store) push(ctx context.Context, address, secret string) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 
-	nonce, mac := rand.Text(), hmac.New(sha1.New, []byte(secret)) // nginx offers no other HMAC
+	nonce := rand.Text()
+	mac := hmac.New(sha1.New, []byte(secret)) // nginx offers no other HMAC
 	mac.Write([]byte(nonce))
 	proof, err := ask(conn, http.MethodGet, "prove="+nonce, "", nil)
 	if err != nil {

@@ -62,7 +62,8 @@ func New(dir string, c Cluster, open func(state.Domain) ([]byte, error), log *sl
 func (s *Server) Configure(cfg lbconfig.Config) lbconfig.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.status, s.unconfigured = "", nil
+	s.status = ""
+	s.unconfigured = nil
 	if !slices.ContainsFunc(cfg.Sites, func(s lbconfig.Site) bool { return s.Project == "" && s.Ingress.Domains != nil }) {
 		return cfg
 	}
@@ -121,13 +122,16 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) outdated(c state.Cluster) bool {
 	hosts := s.hosts
 	if s.generation != c.Generation() {
-		s.generation, hosts = c.Generation(), hostsOf(c)
+		s.generation = c.Generation()
+		hosts = hostsOf(c)
 	}
 	if s.version == c.DomainList.Version && (c.Domains.Len() == 0 || slices.Equal(hosts, s.hosts)) {
 		s.hosts = hosts
 		return false
 	}
-	s.version, s.hosts, s.store.current = c.DomainList.Version, hosts, false
+	s.version = c.DomainList.Version
+	s.hosts = hosts
+	s.store.current = false
 	return true
 }
 
@@ -155,10 +159,12 @@ func (s *Server) step(ctx context.Context, c state.Cluster) time.Duration {
 	err := s.store.load()
 	retry := s.unwritten != nil && time.Since(s.updated) >= checkInterval
 	if err == nil && connected && (!s.store.current || retry) {
-		s.unwritten, s.updated = s.store.update(ctx, c, s.hosts), time.Now()
+		s.unwritten = s.store.update(ctx, c, s.hosts)
+		s.updated = time.Now()
 	}
 	s.mu.Lock()
-	status, secret := s.status, s.secret
+	status := s.status
+	secret := s.secret
 	s.mu.Unlock()
 	if err == nil && status != "" {
 		if err = s.store.push(ctx, status, secret); err != nil {

@@ -74,7 +74,9 @@ func (s *store) read(n int) (text []byte, entries map[string][]byte, err error) 
 	}
 	sum := crc32.ChecksumIEEE(text)
 	s.current = s.current && sum == s.sums[n]
-	s.sums[n], s.fingerprints[n], entries = sum, map[string]string{}, map[string][]byte{}
+	s.sums[n] = sum
+	s.fingerprints[n] = map[string]string{}
+	entries = map[string][]byte{}
 	for rest := text; len(rest) > 0; {
 		var name, fingerprint string
 		var length int
@@ -83,7 +85,9 @@ func (s *store) read(n int) (text []byte, entries map[string][]byte, err error) 
 			s.fingerprints[n][""] = "damaged" // no domain matches this, so update rewrites the file
 			break
 		}
-		s.fingerprints[n][name], entries[name], rest = fingerprint, rest[:len(head)+1+length], body[length:]
+		s.fingerprints[n][name] = fingerprint
+		entries[name] = rest[:len(head)+1+length]
+		rest = body[length:]
 	}
 	return text, entries, nil
 }

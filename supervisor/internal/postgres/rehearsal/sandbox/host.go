@@ -120,7 +120,8 @@ func (r *run) carryOut(ctx context.Context) (rehearsal.Database, error) {
 	r.Log.InfoContext(ctx, "rehearsal started", "service", db.Service, "backup", db.Backup)
 	began := time.Now()
 	err := r.Containers.WithCopy(ctx, r.task, o, &r.progress, func(ctx context.Context, id string) error {
-		db.Restored, db.RestoreSeconds = true, rehearsal.Seconds(time.Since(began))
+		db.Restored = true
+		db.RestoreSeconds = rehearsal.Seconds(time.Since(began))
 		server := r.Connect(ctx, id, o.Database)
 		defer server.Close()
 		return r.runJobs(ctx, id, server, &db)

@@ -42,7 +42,8 @@ func (r *run) observe(
 		return seen, notStartedError{fmt.Errorf("%s did not start: %w", job.Service, err)}
 	}
 	began := time.Now()
-	seen.Base, seen.Locks = base, rehearsal.NewLocks(base)
+	seen.Base = base
+	seen.Locks = rehearsal.NewLocks(base)
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer time.AfterFunc(timeout, func() { stop(errTimeout) }).Stop()
@@ -73,7 +74,8 @@ func (r *run) observe(
 // watch adds samples to locks until running is canceled, and stops a job that stays idle. A query in
 // progress uses ctx, because canceling it would close the connection.
 func watch(ctx, running context.Context, server Server, locks *rehearsal.Locks, stop func(error)) error {
-	sampled, connected := time.Now(), time.Now()
+	sampled := time.Now()
+	connected := time.Now()
 	for running.Err() == nil {
 		s, err := server.Sample(ctx)
 		if err != nil {
