@@ -18,16 +18,19 @@ FULL    := SUPERVISORD_TEST_TIER=full
 # The commit time orders the packages that have the same version number.
 DEBVERSION ?= $(NUMBER)+$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0)
 
-.PHONY: all build deb deb-path release publish vulncheck demo test test-ci test-release test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
+.PHONY: all help build deb deb-path release publish vulncheck demo test test-ci test-release test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
 
 all: build
 
-build:
+help: ## List the targets
+	@awk -F ':.* ## ' '/^[a-z-]+:.* ## / { printf "%-20s %s\n", $$1, $$2 }' Makefile
+
+build: ## Build bin/supervisord
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/supervisord ./cmd/supervisord
 
 # The Debian package, for this machine's architecture.
 DEB := dist/supervisord_$(DEBVERSION)_$(shell $(GO) env GOARCH).deb
-deb:
+deb: ## Build the Debian package for this architecture
 	GO='$(GO)' PACKAGES=deb ./.ci/release '$(VERSION)' '$(DEBVERSION)' $(shell $(GO) env GOARCH)
 
 deb-path:
@@ -35,41 +38,41 @@ deb-path:
 
 # Builds the release artifacts: Debian packages, tarballs for Linux and the macOS client,
 # SBOMs and checksums. The build is reproducible.
-release:
+release: ## Build all packages and tarballs into dist
 	GO='$(GO)' ./.ci/release '$(VERSION)' '$(DEBVERSION)' amd64 arm64
 
 # Uploads the files of make release as a draft GitHub release of the current tag.
-publish:
+publish: ## Upload dist as a draft release
 	@test -n '$(RELEASE)' || { echo 'the current commit lacks the tag v$(NUMBER)' >&2; exit 2; }
 	cd dist && gh release create '$(VERSION)' --draft $(if $(findstring -rc.,$(NUMBER)),--prerelease) --verify-tag --generate-notes SHA256SUMS $$(awk '{print $$2}' SHA256SUMS)
 
 # Checks the code against Go's vulnerability database, which needs the network.
-vulncheck:
+vulncheck: ## Check for known vulnerabilities
 	report=$$($(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -format json ./...) && \
 		printf '%s' "$$report" | $(GO) run ./test/internal/advisories
 
 # Demonstrates autoscaling under real load, behind nginx.
-demo: build
+demo: build ## Watch a backend scale under load
 	./.ci/install demo
 	./bin/supervisord demo
 
 # The four tiers of tests; see docs/internals/testing.md. make test runs the quick tests of every package, and
 # then proves the main job with Docker, nginx, PostgreSQL and Pebble.
-test:
+test: ## Run the quick tests and the main job
 	@./.ci/test test
 
 # The rest of what each change must pass: lint, the race detector, the simulation, the end-to-end
 # tests and three hosts.
-test-ci:
+test-ci: ## Run the rest of what each change must pass
 	@./.ci/test ci
 
 # What a release must pass in addition, with fixed seeds. It skips the stages whose passes are still valid.
-test-release:
+test-release: ## Run what a release must also pass
 	@./.ci/test release
 
 # The nightly search: every stage, with the seeds of the day or of SEED. It takes hours, and can be
 # interrupted. PART=2/4 runs the second of four parts.
-test-full:
+test-full: ## Run the nightly search
 	@./.ci/test $(or $(PART),full)
 
 # The Debian suite for test-hosts and test-vm: bookworm, trixie or sid. With sid,
@@ -79,33 +82,33 @@ SUITE ?= bookworm
 # Three real hosts on this machine, each with its own systemd, engine and nginx, and
 # their failures under load. These tests of the full tier depend the most on the platform.
 PLATFORM_TESTS := Hosts|Faults|Clocks|Engine|Nginx|Protocols|Install|Shop|Links|Stacks|RequestPath|DrainWaitsForRequestsFromOtherHosts|BalancedNames|SleepAcrossHosts|DeployOverSSH|RestoreAcrossFailover
-test-hosts: deb
+test-hosts: deb ## Test three hosts of SUITE
 	./.ci/install full
 	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(FULL) $(GO) test -tags hosts -v -count=1 -timeout 3h $(HOSTS) -run '^Test($(PLATFORM_TESTS))$$' -hosts.suite=$(SUITE)
 
 # Tests the package from installation to removal in a virtual machine with its own kernel and
 # cgroup v2, and the host pool's boot script under cloud-init. Without KVM it takes twenty minutes or more.
-test-vm: deb
+test-vm: deb ## Test the package in a virtual machine
 	./.ci/install vm
 	SUPERVISORD_DEB=$(CURDIR)/$(DEB) $(FULL) $(GO) test -tags hosts -v -count=1 -timeout 6h ./test/vm -vm.suite=$(SUITE)
 
 # Backups of databases that Debian 12 does not have, such as MySQL: downloads about 500 MB.
-test-databases:
+test-databases: ## Test further database versions
 	./.ci/install ci
 	./.ci/databases
 
 # The quick tests that need only Go.
-unit:
+unit: ## Run the quick tests that need only Go
 	@./.ci/test unit
 
-lint: lint-ui
+lint: lint-ui ## Run gofmt, go vet, staticcheck and lint-ui
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-clean:"; gofmt -l .; exit 1; }
 	$(GO) vet -tags hosts ./...
 	$(GO) tool staticcheck -tags hosts ./...
 	GOOS=darwin GOARCH=arm64 $(GO) build -o /dev/null ./cmd/supervisord
 
 # Type-checks and lints the web UI against the API's OpenAPI document.
-lint-ui:
+lint-ui: ## Type-check and lint the web UI
 	./.ci/install lint
 	$(GO) run ./.ci/ui | node .ci/ui/lint.js
 
@@ -113,24 +116,24 @@ lint-ui:
 # each seed replays exactly.
 RUNS  ?= 1000
 FIRST ?= 1
-sim:
+sim: ## Simulate RUNS seeds from FIRST on
 	$(GO) run ./test/internal/replay/sim -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
 	$(GO) test ./supervisor/internal/postgres/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
 # Plants one bug at a time, and counts those that the simulation catches.
 # MUTANTS selects bugs by a regular expression.
-test-mutants:
+test-mutants: ## Count the planted bugs that the simulation catches
 	$(GO) run ./test/internal/mutants -run '$(MUTANTS)'
 
 # Removes one guard at a time, and fails if no quick test notices and no reason is listed.
-test-guards:
+test-guards: ## Count the removed guards that the quick tests catch
 	$(GO) run ./test/internal/mutants -guards -run '$(MUTANTS)'
 
 # Sends long requests and RATE ordinary requests per second for DURATION, while doing
 # everything that could interrupt them.
 DURATION ?= 2m
 RATE     ?= 200
-soak:
+soak: ## Send long requests during scaling and deploys
 	./.ci/install ci
 	$(FULL) $(GO) test ./test/e2e -run '^TestLongRequestsSurviveScalingAndDeploys$$' -soak.duration=$(DURATION) -soak.rate=$(RATE) -v -count=1 -timeout 24h
 
@@ -138,19 +141,19 @@ soak:
 SCALES  ?= 10
 DEPLOYS ?= 6
 KILLS   ?= 3
-soak-deploys:
+soak-deploys: ## Scale, deploy and kill instances under load
 	./.ci/install ci
 	$(FULL) $(GO) test ./test/e2e -run '^TestSoak$$' -soak.scales=$(SCALES) -soak.deploys=$(DEPLOYS) -soak.kills=$(KILLS) -v -count=1 -timeout 60m
 
 # Replays request traces through the autoscaler. TRACES is a directory of CSV files with
 # the columns timestamp_seconds,requests_per_second.
-test-traces:
+test-traces: ## Replay the request TRACES through the autoscaler
 	@test -d '$(TRACES)' || { echo 'set TRACES to a directory of request traces' >&2; exit 2; }
 	SUPERVISORD_TRACES='$(abspath $(TRACES))' $(GO) test ./autoscale ./supervisor/plan -run '^Test(Pool)?Traces$$' -v -count=1 -timeout 60m
 
 # Compares the compose parser with docker compose's loader on third-party files. FILES is
 # a file that lists their absolute paths, one per line.
-test-compose-files:
+test-compose-files: ## Compare the parser with docker compose on FILES
 	@test -f '$(FILES)' || { echo 'set FILES to a list of compose files' >&2; exit 2; }
 	$(GO) test ./supervisor/compose -run '^TestThirdPartyComposeFiles$$' -files='$(abspath $(FILES))' -v -count=1 -timeout 60m
 
@@ -158,29 +161,29 @@ test-compose-files:
 # STEPS steps of a year's operation. Set SEED to reproduce a run.
 STEPS ?= 200
 chaos: DURATION = 30m
-chaos:
+chaos: ## Inject random faults on three hosts
 	./.ci/install ci
 	$(FULL) $(GO) test -tags hosts $(HOSTS) -run '^TestFailover$$' -v -count=1 -timeout 2h
 	$(FULL) $(GO) test -tags hosts $(HOSTS) -run '^TestChaos$$' -chaos.duration=$(DURATION) $(if $(SEED),-chaos.seed=$(SEED)) -v -count=1 -timeout 24h
 	$(FULL) $(GO) test -tags hosts $(HOSTS) -run '^TestYear$$' -year.steps=$(STEPS) $(if $(SEED),-year.seed=$(SEED)) -v -count=1 -timeout 24h
 
 # The benchmarks.
-bench: build
+bench: build ## Run the benchmarks
 	./.ci/install bench
 	$(GO) test -run '^$$' -bench . -benchmem -timeout 60m ./...
 
 # The daemon's CPU and memory usage with 40 containers, at rest and under load.
-bench-rest:
+bench-rest: ## Measure the CPU and memory of the daemon
 	./.ci/install ci
 	$(GO) test ./test/e2e -run '^$$' -bench '^BenchmarkFortyContainers$$' -benchtime 1x -timeout 30m
 
 # Regenerates docs/reference and docs/man.
-docs:
+docs: ## Regenerate the reference and the man pages
 	$(GO) test ./cmd/supervisord/internal/reference -run TestDocsAreUpToDate -count=1 -update
 
 # Takes screenshots of every view of the web UI, and updates those in the README and docs.
 SHOTS := dist/screenshots
-screenshots:
+screenshots: ## Update the screenshots
 	./.ci/install screenshots
 	$(FULL) $(GO) test ./test/e2e -run '^TestScreenshots$$' -screenshots=$(CURDIR)/$(SHOTS) -count=1 -timeout 30m
 	pngquant --force --strip --output docs/images/web-ui.png $(SHOTS)/overview-healthy-1440-light.png
@@ -190,5 +193,5 @@ screenshots:
 
 .PHONY: test-mutants test-guards screenshots soak-deploys test-traces test-compose-files bench-rest
 
-clean:
+clean: ## Remove bin and dist
 	rm -rf bin dist
