@@ -11,7 +11,7 @@ import { Events } from "../parts/events.js";
 import { Logs } from "../parts/logs.js";
 import { Problems } from "../parts/problems.js";
 import { Table } from "../parts/table.js";
-import { Configuration } from "./service.js";
+import { Configuration } from "./configuration.js";
 
 /** @param {api.JobRun} run */
 const took = (run) => (run?.started && run.ended ? format.between(run.started, run.ended) : format.none);

@@ -8,11 +8,12 @@ import { html } from "../core/html.js";
 import { useGet } from "../core/poll.js";
 import { rangeQuery } from "../core/range.js";
 import { setQuery, useQuery } from "../core/router.js";
-import { Ago, Facts, Header, Link, Loaded, NotFound, Notice, Panel, Select, Stat, State, Stats, Tabs } from "../parts/basics.js";
+import { Ago, Header, Link, Loaded, NotFound, Notice, Panel, Select, Stat, State, Stats, Tabs } from "../parts/basics.js";
 import { Events } from "../parts/events.js";
 import { Logs } from "../parts/logs.js";
 import { Metrics } from "../parts/metrics.js";
 import { Problems } from "../parts/problems.js";
+import { Configuration } from "./configuration.js";
 import { InstanceTable } from "./instances.js";
 import { Job } from "./jobs.js";
 import { Exposure } from "./protection.js";
@@ -56,33 +57,6 @@ const Figures = ({ service: s }) => html`
       ? html`<${Stat} label="Memory" note=${"mean, of " + format.bytes(s.memory_limit)}>${format.percent(s.memory)}<//>`
       : html`<${Stat} label="Memory" note="mean, no limit">${format.bytes(s.memory_bytes)}<//>`}
   <//>`;
-
-/** @param {Props<{detail: api.ServiceDetail}>} props */
-export function Configuration({ detail: { image, ingress, definition: d } }) {
-  const list = (items) => items?.length > 0 && html`<ul class="plain">${items.map((item) => html`<li><code>${item}</code></li>`)}</ul>`;
-  const { cpu_limit: cpu, memory_limit: memory, cpu_reservation: cpuReserved, memory_reservation: memoryReserved } = d.resources;
-  return html`
-    <${Panel} title="Configuration" padded>
-      <${Facts} of=${[
-        ["Image", html`<code>${image}</code>`],
-        ["Hostnames", list(ingress?.hosts)],
-        ["Container port", ingress?.port],
-        ["Health check", ingress?.health_path && html`<code>${ingress.health_path}</code>`],
-        ["Load balancing", ingress?.balance],
-        ["CPU limit", cpu ? format.cores(cpu) : "None"],
-        ["CPU reservation", cpuReserved && format.cores(cpuReserved)],
-        ["Memory limit", memory ? format.bytes(memory) : "None"],
-        ["Memory reservation", memoryReserved && format.bytes(memoryReserved)],
-        ["User", d.user],
-        ["Root file system", d.read_only ? "Read-only" : "Writable"],
-        ["Drain time", format.duration(d.drain_seconds)],
-        ["Stop grace period", format.duration(d.stop_grace_seconds)],
-        ["Published ports", list(d.ports?.map((p) => `${[p.host_ip, p.published, p.target].filter(Boolean).join(":")}/${p.protocol}`))],
-        ["Mounts", list(d.mounts?.map((m) => `${m.source || m.type} → ${m.target}${m.read_only ? " (read-only)" : ""}`))],
-        ["Variables", list(d.environment?.map((variable) => variable.split("=")[0]))],
-      ]} />
-    <//>`;
-}
 
 // LogSource switches between the containers' logs and nginx's.
 export const LogSource = () => html`
