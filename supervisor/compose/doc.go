@@ -37,4 +37,17 @@
 // sets x-local or is too large.
 //
 // The package never contacts Docker and never modifies a file.
+//
+// # Files
+//
+// Start with parse.go and keys.go, which has the table of keys.
+//
+//   - Reading YAML: syntax.go, resolve.go, merge.go, include.go, extends.go, substitution.go and load.go.
+//   - Checking values: check.go, scalars.go and shapes.go. semantics.go checks combinations, advice.go and
+//     ignored.go warn, and error.go and conceal.go report.
+//   - Building the spec: spec.go, container.go, settings.go and hash.go.
+//   - Extensions: a file named after the key, such as autoscale.go, ingress.go, backup.go and notify.go.
+//   - Files and variables: collect.go on the client, gather.go on the daemon, envfile.go and mounted_files.go.
+//   - Side projects: side.go, previews.go, allowlist.go and restrict_*.go.
+//   - Changing a file's text: edit*.go.
 package compose

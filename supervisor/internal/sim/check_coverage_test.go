@@ -54,7 +54,7 @@ func unreached() map[string]string {
 
 // reachable returns every command kind, and "pass NAME" for every pass that proposes commands.
 func reachable(t *testing.T) (names []string) {
-	source, err := os.ReadFile("../../state/commands.go")
+	source, err := os.ReadFile("../../state/command_table.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func reachable(t *testing.T) (names []string) {
 		names = append(names, string(match[1]))
 	}
 	if len(names) == 0 {
-		t.Fatal("state/commands.go defines no commands")
+		t.Fatal("state/command_table.go defines no commands")
 	}
 	for _, p := range plan.Passes() {
 		if len(p.Commands) > 0 {

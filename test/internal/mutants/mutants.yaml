@@ -100,14 +100,14 @@
 
 - name: prune-ignores-hold
   harm: Retention removes a backup that is on hold.
-  file: supervisor/plan/schedule.go
+  file: supervisor/plan/backup_schedule.go
   func: backupSchedule.prune
   find: e.Hold != ""
   with: "false"
 
 - name: swap-abandoned
   harm: A restore is failed in the middle of its swap, so the service starts on incomplete storage.
-  file: supervisor/plan/schedule.go
+  file: supervisor/plan/backup_schedule.go
   func: endStrandedTasks
   find: h.IsLost() && !awaitsHost(d, t, h)
   with: h.IsLost()
