@@ -99,7 +99,9 @@ inspect_nginx() {
 
 # is_generated reports whether install wrote nginx's main file, and the user has added no site or file to it.
 is_generated() {
-	grep -qs lbconfig.Base $main && [ -e /etc/systemd/system/nginx.service.d/supervisord.conf ] &&
+	# Early versions wrote no drop-in.
+	[ -e /etc/systemd/system/nginx.service.d/supervisord.conf ] || [ -e $main.before-supervisord ] || return 1
+	grep -qs lbconfig.Base $main &&
 		! sed 's/#.*//' $main | grep -E '(^|[[:space:];{}])(include|server|load_module)([[:space:]{]|$)' |
 		grep -Eqv 'supervisord\.d/|/mime\.types|/modules(-enabled)?/\*\.conf'
 }

@@ -73,6 +73,15 @@ func TestInspectionFindsTheUsersSites(t *testing.T) {
 	}
 }
 
+func TestInspectionTellsAnEarlyInstallationFromACopiedFile(t *testing.T) {
+	for other, want := range map[string]string{"nginx.conf.before-supervisord": "", "mime.types": "own-nginx"} {
+		files := map[string]string{"bin/nginx": "cat /etc/nginx/nginx.conf", "etc/nginx/nginx.conf": readProjectFile(t, "nginx.conf"), "etc/nginx/" + other: ""}
+		if got := runFunction(t, "inspect_nginx", nil, files); got != want {
+			t.Errorf("with %s: %q, want %q", other, got, want)
+		}
+	}
+}
+
 func TestInspectionFindsTheUnitOfAnotherProgram(t *testing.T) {
 	for unit, want := range map[string]bool{
 		readProjectFile(t, "systemd/supervisord.service"): false,
