@@ -7,7 +7,8 @@ change() {
 	lock
 	mkdir -p $work
 	configure_apt
-	deadline=$(($(now) + 120))
+	# Unattended upgrades can hold the lock of dpkg for minutes after the first boot.
+	deadline=$(($(now) + 300))
 	set +e
 	(set -e && "$1") 3>&1 </dev/null >$work/log 2>&1 9>&-
 	code=$?
