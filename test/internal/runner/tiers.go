@@ -68,7 +68,7 @@ func releaseStages(c catalog, cores int) []stage {
 		simStage("scenarios-release", c.where(named("TestSimGenerated")), 101, 200),
 		simStage("collisions-release", c.where(named("TestSimCollisions")), 1001, eachPair),
 		realStage("year", c, "TestYear", "-year.steps=36 -year.seed=1"),
-		realStage("switch-settings", c, "TestSwitchCarriesSettings"),
+		realStage("switch-settings", c, "TestSwitchCarriesSettings", ""),
 		realStage("maintenance", c, "TestMaintenance", "-hosts.rounds=1"),
 		realStage("recovery", c, "TestRecovery|TestDatabasesInsideFilesRecovery|TestSmallDisks", ""),
 		realStage("requests", c, "TestSessionsAndJobs|TestSleepAcrossHosts", ""),
