@@ -51,13 +51,14 @@ func mayImport() map[string][]string {
 		"supervisor/forecast": {
 			"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/internal/ingress/served", "supervisor/state",
 		},
+		"supervisor/internal/about": nil,
 		"supervisor/notify": {
-			"internal/suggest", "internal/ctxtime", "internal/excerpt", "internal/textfile", "internal/quote", "supervisor/exchange",
+			"supervisor/internal/about", "internal/suggest", "internal/ctxtime", "internal/excerpt", "internal/textfile", "internal/quote", "supervisor/exchange",
 			"supervisor/internal/redact", "supervisor/problems", "supervisor/state", "supervisor/tick", "supervisor/wording",
 		},
 		"supervisor/wording": {"internal/suggest", "supervisor/state"},
 		"supervisor/problems": {
-			"supervisor/internal/ingress/routestats", "supervisor/wording",
+			"supervisor/internal/about", "supervisor/internal/ingress/routestats", "supervisor/wording",
 			"internal/suggest", "supervisor/internal/ingress/domains", "supervisor/internal/maintenance/absence",
 			"internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan",
 			"autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state",
@@ -164,7 +165,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/runbook": {"docs"},
 		"docs":                   nil,
 		"supervisor/api": {
-			"supervisor/internal/busy",
+			"supervisor/internal/about", "supervisor/internal/busy",
 			"supervisor/internal/ingress/ranking",
 			"supervisor/internal/ingress/routestats",
 			"supervisor/internal/ingress/domains", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/allowance",
@@ -294,7 +295,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/containers/depends", "supervisor/internal/containers/hooks", "supervisor/agent", "supervisor/state",
 		},
 		"supervisor/internal/maintenance": {
-			"supervisor/internal/maintenance/proof",
+			"supervisor/internal/about", "supervisor/internal/maintenance/proof",
 			"backup", "internal/ctxtime", "internal/excerpt", "supervisor/internal/maintenance/absence", "supervisor/plan",
 			"supervisor/problems", "supervisor/state", "supervisor/tick",
 		},

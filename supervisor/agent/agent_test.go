@@ -133,7 +133,7 @@ func TestAMissingImageIsReported(t *testing.T) {
 	onHost(t, agenttest.Options{Images: []string{"worker"}}, agenttest.BalancerOptions{}, func(r *rig) {
 		id := r.place("web", 1)
 		r.until(5*time.Second, "failed and gone", func() bool { return r.phase(id) == "" })
-		if f := proposed[state.Fail](r.state); len(f) != 1 || !strings.Contains(f[0].Reason, agent.ErrNoImage.Error()) {
+		if f := proposed[state.Fail](r.state); len(f) != 1 || f[0].Fault != state.FaultNoImage || !strings.Contains(f[0].Reason, agent.ErrNoImage.Error()) {
 			t.Errorf("reported %+v", f)
 		}
 	})

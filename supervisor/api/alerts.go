@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
@@ -135,7 +136,7 @@ func splitSubject(subject string) (kind, name string) {
 func (v view) hasAlert(subject string) bool {
 	for a := range v.Alerts.Values() {
 		if a.Subject == subject && a.Project == v.project {
-			return !strings.HasPrefix(subject, "host ")
+			return !about.Host.Is(subject)
 		}
 	}
 	return false
@@ -151,16 +152,16 @@ func (v view) subject(text string) (string, error) {
 	v = v.unfiltered()
 	known := map[string]bool{}
 	for name := range v.Services() {
-		known["service "+name] = true
+		known[about.Service.Subject(name)] = true
 	}
 	for name := range v.Hosts.All() {
-		known["host "+name] = true
+		known[about.Host.Subject(name)] = true
 	}
 	for name := range v.Spec.Notify.Receivers {
-		known["receiver "+name] = true
+		known[about.Receiver.Subject(name)] = true
 	}
 	for _, name := range v.backedUp() {
-		known["backups of "+name] = true
+		known[about.Backups.Subject(name)] = true
 	}
 	for a := range v.Alerts.Values() {
 		known[a.Subject], known[a.Key] = true, true
@@ -179,7 +180,7 @@ func (v view) subject(text string) (string, error) {
 		}
 	}
 	// Prefer a service over its backups.
-	if len(meant) == 1 || (slices.Contains(meant, "service "+text) && !slices.Contains(meant, "host "+text)) {
+	if len(meant) == 1 || (slices.Contains(meant, about.Service.Subject(text)) && !slices.Contains(meant, about.Host.Subject(text))) {
 		return meant[len(meant)-1], nil
 	}
 	if len(meant) > 1 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -177,10 +178,10 @@ func subjects(e state.Event) (all []string) {
 		return []string{e.Alert.Subject, e.Alert.Key}
 	}
 	if e.Service != "" {
-		all = append(all, "service "+e.Service)
+		all = append(all, about.Service.Subject(e.Service))
 	}
 	if e.Host != "" {
-		all = append(all, "host "+e.Host)
+		all = append(all, about.Host.Subject(e.Host))
 	}
 	return all
 }

@@ -2,8 +2,8 @@ package notify
 
 import (
 	"net/url"
-	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -25,12 +25,12 @@ func (m message) link(e state.Event) string {
 	case e.Alert != nil:
 		subject = e.Alert.Subject
 	case e.Service != "":
-		subject = "service " + e.Service
+		subject = about.Service.Subject(e.Service)
 	}
-	if name, ok := strings.CutPrefix(subject, "service "); ok {
+	if name, ok := about.Service.Name(subject); ok {
 		return page + "#/services/" + url.PathEscape(name)
 	}
-	if name, ok := strings.CutPrefix(subject, "host "); ok {
+	if name, ok := about.Host.Name(subject); ok {
 		return page + "#/hosts/" + url.PathEscape(name)
 	}
 	return page

@@ -15,6 +15,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -369,7 +370,7 @@ func (s *Sender) TestNotifications(ctx context.Context, name string) (map[string
 func (s *Sender) test(ctx context.Context, c state.Cluster, name string, r state.Receiver) error {
 	now := s.Cluster.Now()
 	a := state.Alert{
-		Key: testKey, Subject: "receiver " + name, Severity: state.SeverityInfo, Since: now, Raised: now,
+		Key: testKey, Subject: about.Receiver.Subject(name), Severity: state.SeverityInfo, Since: now, Raised: now,
 		Summary: "this is a test notification from " + s.Host + "; no action is needed",
 	}
 	e := state.Event{Seq: uint64(now.UnixMilli()), At: now, Kind: state.EventProblemRaised, Severity: a.Severity, Alert: &a}

@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -69,7 +68,7 @@ func fallbackFor(c state.Cluster, now time.Time, s state.Service) (state.Service
 func isUnstartable(c state.Cluster, now time.Time, def state.Service) bool {
 	f, failing := state.Failing(c, def.Name, now)
 	ready, _ := readyTimes(c, def)
-	diskFull := strings.Contains(f.Reason, "no space left on device")
+	diskFull := f.LastFault() == state.FaultDiskFull
 	return failing && f.Unstartable == def.Hash && f.Count >= unstartableAfter && ready.IsZero() && !diskFull
 }
 

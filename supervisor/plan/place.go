@@ -32,8 +32,8 @@ type Room struct {
 	// standbys maps a service to the memory that is set aside for its standby, which has no
 	// instance while it is built or restarted.
 	standbys map[string]int64
-	// poolRule returns the reason a pool host cannot run a service, or "". It is nil for a permanent host.
-	poolRule func(state.Service) string
+	// poolRule returns the reason a pool host cannot run a service. It is nil for a permanent host.
+	poolRule func(state.Service) poolObstacle
 	// load is the CPU demand on the host, and cores maps service name to the demand of one instance. They
 	// are set only in a cluster with a host pool.
 	load  float64
@@ -212,7 +212,7 @@ func (r *Room) lacks(s state.Service, home string) string {
 		return "does not meet " + k.String()
 	}
 	if r.inPool() {
-		if why := r.poolRule(s); why != "" {
+		if why := r.poolRule(s).why; why != "" {
 			return why
 		}
 	}

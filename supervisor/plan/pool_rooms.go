@@ -8,8 +8,12 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// takesNoDependent starts the reason for a service that depends on its host.
-const takesNoDependent = "is a pool host, which takes no service that uses "
+// poolObstacle is the reason that a pool host takes no instance of a service. The zero value allows the service.
+type poolObstacle struct {
+	why string
+	// dependsOnHost is set if that dependency is the only obstacle.
+	dependsOnHost bool
+}
 
 // poolEvicts returns the reason that a pool host cannot keep an instance of a service, or "". An instance that
 // depends on its host was placed by an earlier version, and an upgrade moves nothing.
@@ -17,8 +21,8 @@ func (r *Room) poolEvicts(s state.Service) string {
 	if !r.inPool() {
 		return ""
 	}
-	if why := r.poolRule(s); !strings.HasPrefix(why, takesNoDependent) {
-		return why
+	if obstacle := r.poolRule(s); !obstacle.dependsOnHost {
+		return obstacle.why
 	}
 	return ""
 }
@@ -27,7 +31,7 @@ func (r *Room) inPool() bool { return r != nil && r.poolRule != nil }
 
 // markPool restricts the rooms of pool hosts to the services that may run there.
 func (rooms Rooms) markPool(c state.Cluster) {
-	rules := map[string]func(state.Service) string{}
+	rules := map[string]func(state.Service) poolObstacle{}
 	for m := range c.Machines.Values() {
 		if room, joined := rooms[m.Name]; joined {
 			platform := room.Host.Platform
@@ -40,7 +44,7 @@ func (rooms Rooms) markPool(c state.Cluster) {
 }
 
 // poolRule returns Room.poolRule for a pool host with the given platform.
-func poolRule(c state.Cluster, platform string) func(state.Service) string {
+func poolRule(c state.Cluster, platform string) func(state.Service) poolObstacle {
 	native := platform == "" || slices.ContainsFunc(c.PermanentHosts(), func(h state.Host) bool {
 		return cmp.Or(h.Platform, platform) == platform
 	})
@@ -52,16 +56,16 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 	}
 	permanent := map[definition]bool{}
 	dependencies := map[definition]string{}
-	return func(s state.Service) string {
+	return func(s state.Service) poolObstacle {
 		if s.Project != "" && !s.Global && s.SidecarOf() == "" && c.InPreview(s.Name) {
-			return "is a pool host, which takes no previews"
+			return poolObstacle{why: "is a pool host, which takes no previews"}
 		}
 		key := definition{s.Name, s.Hash, s.Replicas, s.Autoscale != nil}
 		if _, known := permanent[key]; !known {
 			permanent[key] = c.NeedsPermanentHost(s)
 		}
 		if permanent[key] {
-			return "is a pool host, which takes no service with storage or a single replica"
+			return poolObstacle{why: "is a pool host, which takes no service with storage or a single replica"}
 		}
 		if _, known := dependencies[key]; !known && !s.Global {
 			dependencies[key] = hostDependency(c, s)
@@ -70,12 +74,12 @@ func poolRule(c state.Cluster, platform string) func(state.Service) string {
 		pin := s.Pin()
 		wanted := s.Container.Settings.Platform
 		if !native && !strings.HasPrefix(wanted, platform) && (wanted != "" || (pin.Image != "" && pin.Digest == "")) {
-			return "runs " + platform + ", which the image is not built for"
+			return poolObstacle{why: "runs " + platform + ", which the image is not built for"}
 		}
 		if what := dependencies[key]; what != "" {
-			return takesNoDependent + what
+			return poolObstacle{why: "is a pool host, which takes no service that uses " + what, dependsOnHost: true}
 		}
-		return ""
+		return poolObstacle{}
 	}
 }
 

@@ -3,7 +3,6 @@ package plan
 import (
 	"fmt"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
@@ -109,7 +108,7 @@ func (r *round) assignStandby(s state.Service) {
 	size := footprint.OfData(r.Cluster, s.Name)
 	// A copy in progress also takes space, so the host itself must have reported a failure.
 	cramped := why == "" && p.Standby.Stage == state.StandbyOffered && spare.Lacks(p.Standby.Host, size) &&
-		strings.Contains(p.Error, " on "+p.Standby.Host+": ")
+		p.LastFault() == state.FaultClone
 	if cramped {
 		why = "its host " + p.Standby.Host + " lacks the disk space"
 	}

@@ -3,6 +3,7 @@ package problems
 import (
 	"fmt"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -21,7 +22,7 @@ func avoidedInstances(v View, name string) []Problem {
 	}
 	first := avoided[0]
 	return []Problem{{
-		Key: InstancesAvoided, Severity: state.SeverityWarning, Subject: "service " + name,
+		Key: InstancesAvoided, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 		Summary: fmt.Sprintf("nginx avoids %s of %s: %s %s", instances(len(avoided)), name, first.Name, first.Avoided.Phrase()),
 		Hint:    "supervisord logs " + first.Name,
 	}}

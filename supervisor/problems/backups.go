@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -66,7 +67,7 @@ func (v View) backupShrank(name string) (Problem, bool) {
 		change = fmt.Sprintf("%d to %d %ss", r.Drop.Rows, r.Rows, r.Unit())
 	}
 	return Problem{
-		Key: BackupShrank, Severity: state.SeverityWarning, Subject: "backups of " + name, Since: r.Ended,
+		Key: BackupShrank, Severity: state.SeverityWarning, Subject: about.Backups.Subject(name), Since: r.Ended,
 		Summary: fmt.Sprintf("the backups of %s shrank from %s; pruning is paused", name, change),
 		Hint:    fmt.Sprintf("if data was lost, run supervisord backup restore %s; to resume pruning, run supervisord backup acknowledge %s", r.Drop.Previous, r.ID),
 	}, true
@@ -92,7 +93,7 @@ func (v View) prunePending(name string) (Problem, bool) {
 		cancel = "correct the clock or raise keep"
 	}
 	return Problem{
-		Key: PrunePending, Severity: state.SeverityWarning, Subject: "backups of " + name,
+		Key: PrunePending, Severity: state.SeverityWarning, Subject: about.Backups.Subject(name),
 		Summary: fmt.Sprintf("%s of %s will be removed %s, because %s", count, name, when, first.Hold.Reason()),
 		Hint:    fmt.Sprintf("to cancel that, %s; to free the space now, run supervisord backup prune %s", cancel, name),
 	}, true
@@ -147,7 +148,7 @@ func (v View) backupMissing(name string) (Problem, bool) {
 		return Problem{}, false
 	}
 	p := Problem{
-		Key: BackupMissing, Severity: state.SeverityWarning, Subject: "backups of " + name, Summary: all[len(all)-1],
+		Key: BackupMissing, Severity: state.SeverityWarning, Subject: about.Backups.Subject(name), Summary: all[len(all)-1],
 		Hint: fmt.Sprintf("put the files back or revert the endpoint; to give them up, run supervisord backup prune %s --missing", name),
 	}
 	if len(all) > 1 {
@@ -169,7 +170,7 @@ func (v View) backupFailure(name string) (Problem, bool) {
 	for r := range v.Cluster.BackupsOf(name) {
 		last = r
 	}
-	p := Problem{Severity: state.SeverityWarning, Subject: "backups of " + name}
+	p := Problem{Severity: state.SeverityWarning, Subject: about.Backups.Subject(name)}
 	_, busy := v.Cluster.Tasks.Get(name)
 	scale, _ := v.Cluster.Scales.Get(name)
 	_, restorable := v.Cluster.KnownToRestore(name)

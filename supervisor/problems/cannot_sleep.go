@@ -3,6 +3,7 @@ package problems
 import (
 	"fmt"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -13,7 +14,7 @@ func sleepObstacles(v View) (all []Problem) {
 	for _, host := range v.reporting() {
 		if why := v.Facts[host].CannotHold; why != "" {
 			all = append(all, Problem{
-				Key: CannotSleep, Severity: state.SeverityWarning, Subject: "host " + host,
+				Key: CannotSleep, Severity: state.SeverityWarning, Subject: about.Host.Subject(host),
 				Summary: fmt.Sprintf("%s keeps idle sites awake: %s", host, why),
 				Hint: "a site sleeps only if nginx on every host can hold its requests; check that nginx on " + host +
 					" is running with its Lua module, and that no custom directive uses access_by_lua or include",

@@ -3,9 +3,9 @@ package problems
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -65,18 +65,18 @@ func symptomHint(p, cause Problem) string {
 
 // serviceOf returns the service that a subject belongs to, or "".
 func (v View) serviceOf(subject string) string {
-	name, ok := strings.CutPrefix(subject, "service ")
+	name, ok := about.Service.Name(subject)
 	if ok {
 		return name
 	}
-	if instance, ok := strings.CutPrefix(subject, "database "); ok {
+	if instance, ok := about.Database.Name(subject); ok {
 		for i := range v.Cluster.Instances.Values() {
 			if i.Name == instance {
 				return i.Service
 			}
 		}
 	}
-	if name, ok = strings.CutPrefix(subject, "backups of "); ok {
+	if name, ok = about.Backups.Name(subject); ok {
 		if _, defined := v.Cluster.Service(name); defined {
 			return name
 		}
@@ -94,7 +94,7 @@ func failing(k Key) bool {
 
 // explains reports whether p is a likely symptom of cause.
 func (v View) explains(cause, p Problem) bool {
-	host := strings.TrimPrefix(cause.Subject, "host ")
+	host, _ := about.Host.Name(cause.Subject)
 	p.Service = v.serviceBehind(p)
 	switch cause.Key {
 	case StorageMissing, AdoptionPending:

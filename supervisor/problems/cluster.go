@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -38,7 +39,7 @@ func (v View) hosts() (all []Problem) {
 			voters = "permanent hosts"
 		}
 		all = append(all, Problem{
-			Key: NoLeader, Severity: state.SeverityError, Subject: "host " + v.Host,
+			Key: NoLeader, Severity: state.SeverityError, Subject: about.Host.Subject(v.Host),
 			Summary: v.Host + " cannot reach a leader: containers keep running, but no changes can be made",
 			Hint: "check the other hosts and the network between them; more than half of the " + voters +
 				" must be up; if they are gone permanently, see supervisord recover --help",
@@ -50,7 +51,7 @@ func (v View) hosts() (all []Problem) {
 		}
 		if h.NginxError != "" {
 			all = append(all, Problem{
-				Key: NginxOutdated, Severity: state.SeverityError, Subject: "host " + h.Name, Since: h.NginxErrorSince,
+				Key: NginxOutdated, Severity: state.SeverityError, Subject: about.Host.Subject(h.Name), Since: h.NginxErrorSince,
 				Summary: fmt.Sprintf("nginx on %s cannot be updated and may send requests to instances that are gone: %s", h.Name, h.NginxError),
 				Hint:    "run nginx -t on " + h.Name,
 			})
@@ -61,7 +62,7 @@ func (v View) hosts() (all []Problem) {
 				word = "behind"
 			}
 			all = append(all, Problem{
-				Key: ClockSkew, Severity: state.SeverityWarning, Subject: "host " + h.Name,
+				Key: ClockSkew, Severity: state.SeverityWarning, Subject: about.Host.Subject(h.Name),
 				Summary: fmt.Sprintf("the clock of %s is %s %s the cluster's time", h.Name, ahead.Abs().Round(time.Second), word),
 				Hint:    "check its time synchronization: logs and certificates depend on it",
 			})
@@ -77,7 +78,7 @@ func (v View) spec() (all []Problem) {
 			continue
 		}
 		all = append(all, Problem{
-			Key: SpecRejected, Severity: state.SeverityWarning, Subject: "host " + h.Name,
+			Key: SpecRejected, Severity: state.SeverityWarning, Subject: about.Host.Subject(h.Name),
 			Since:   v.since(state.EventSpecRejected, func(e state.Event) bool { return e.Host == h.Name }),
 			Summary: fmt.Sprintf("the compose file on %s was rejected, revision %d stays active: %s", h.Name, c.Spec.Revision, h.SpecError),
 		})
@@ -96,7 +97,7 @@ func (v View) spec() (all []Problem) {
 			hint = "a sidecar cannot be adopted; adopt " + owner + ", and then remove these containers"
 		}
 		all = append(all, Problem{
-			Key: AdoptionPending, Severity: state.SeverityWarning, Subject: "service " + t.Service, Since: t.Since,
+			Key: AdoptionPending, Severity: state.SeverityWarning, Subject: about.Service.Subject(t.Service), Since: t.Since,
 			Summary: fmt.Sprintf("docker compose is running %s (%s), so supervisord does not start it", t.Service, strings.Join(names, ", ")),
 			Hint:    hint,
 		})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -82,7 +83,7 @@ func (d Database) collationChanged() Problem {
 	}
 	first := d.StaleCollations[0]
 	return Problem{
-		Key: CollationChanged, Severity: state.SeverityWarning, Subject: "database " + d.Name,
+		Key: CollationChanged, Severity: state.SeverityWarning, Subject: about.Database.Subject(d.Name),
 		Summary: fmt.Sprintf("database %s may have corrupt text indexes in %s: the version of %s has changed from %s to %s",
 			d.Name, strings.Join(names, ", "), cmp.Or(first.Collation, "the default collation"),
 			cmp.Or(first.Recorded, "none"), cmp.Or(first.Actual, "none")),
@@ -108,7 +109,7 @@ func (d Database) high() (Problem, bool) {
 		return Problem{}, false
 	}
 	p := Problem{
-		Key: ConnectionsHigh, Severity: state.SeverityWarning, Subject: "database " + d.Name,
+		Key: ConnectionsHigh, Severity: state.SeverityWarning, Subject: about.Database.Subject(d.Name),
 		Summary: fmt.Sprintf("database %s is using %d of the %d connections available to applications", d.Name, d.Connections, d.Limit),
 		Hint: "run supervisord databases to see which clients hold them; " +
 			"reduce connection pool sizes or raise the database's connection limit",
@@ -140,7 +141,7 @@ func (v View) pool(d Database, service string) (Problem, bool) {
 		return Problem{}, false
 	}
 	return Problem{
-		Key: PoolsTooLarge, Severity: state.SeverityWarning, Subject: "database " + d.Name,
+		Key: PoolsTooLarge, Severity: state.SeverityWarning, Subject: about.Database.Subject(d.Name),
 		Summary: fmt.Sprintf("%s may scale to %d instances, and database %s would then have %d connections, "+
 			"more than its limit of %d (each instance has %d now)",
 			service, s.Autoscale.Max, d.Name, then, d.Limit, each),

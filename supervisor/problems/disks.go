@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/diskspace"
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -70,7 +71,7 @@ func (v View) disks() (all []Problem) {
 
 func (v View) fillingDisk(host string, d Disk) Problem {
 	p := Problem{
-		Key: DiskFilling, Severity: state.SeverityWarning, Subject: "host " + host, Hint: v.cleanupHint(host, ""),
+		Key: DiskFilling, Severity: state.SeverityWarning, Subject: about.Host.Subject(host), Hint: v.cleanupHint(host, ""),
 		Summary: fmt.Sprintf("the disk of %s will be full in about %s", host, roughly(d.FullIn)),
 	}
 	switch {
@@ -116,7 +117,7 @@ func (v View) cleanupHint(host, project string) string {
 // secondCopy returns the problem of a service whose backups cannot be restored or tested for lack of space.
 func (v View) secondCopy(name string, spare footprint.Spare) (Problem, bool) {
 	c := v.Cluster.For(name)
-	p := Problem{Key: DiskFilling, Severity: state.SeverityWarning, Subject: "backups of " + name}
+	p := Problem{Key: DiskFilling, Severity: state.SeverityWarning, Subject: about.Backups.Subject(name)}
 	size := footprint.OfData(c, name)
 	host := c.HomeOf(c.Spec.Services[name])
 	if h, _ := c.Hosts.Get(host); h.IsLost() {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -153,14 +154,14 @@ func hostUsageProblems(v View) (all []Problem) {
 		} {
 			if above := RuleOf(v.Cluster.Spec, figure.key).Above; above > 0 && figure.use >= above {
 				all = append(all, Problem{
-					Key: figure.key, Severity: state.SeverityWarning, Subject: "host " + host,
+					Key: figure.key, Severity: state.SeverityWarning, Subject: about.Host.Subject(host),
 					Summary: fmt.Sprintf("%s uses %.0f%% of its %s", host, 100*figure.use, figure.name), Hint: figure.hint,
 				})
 			}
 		}
 		if f.Stalled != "" {
 			all = append(all, Problem{
-				Key: LoopStalled, Severity: state.SeverityError, Subject: "host " + host,
+				Key: LoopStalled, Severity: state.SeverityError, Subject: about.Host.Subject(host),
 				Summary: fmt.Sprintf("the daemon on %s is stuck: %s", host, f.Stalled),
 				Hint:    "containers keep running; check the daemon's log: journalctl -u supervisord",
 			})
@@ -181,7 +182,7 @@ func metrics(v View) (all []Problem) {
 	for _, service := range slices.Sorted(maps.Keys(unread)) {
 		hosts := unread[service]
 		all = append(all, Problem{
-			Key: MetricUnknown, Severity: state.SeverityWarning, Subject: "service " + service,
+			Key: MetricUnknown, Severity: state.SeverityWarning, Subject: about.Service.Subject(service),
 			Summary: fmt.Sprintf("the scaling metric of %s cannot be read on %s: %s", service, strings.Join(hosts, ", "), v.Facts[hosts[0]].Metrics[service]),
 			Hint:    "the service will not scale in until the metric is readable; fix x-autoscale.metric or the application",
 		})
@@ -193,7 +194,7 @@ func metrics(v View) (all []Problem) {
 		}
 		if _, found := v.Cluster.MetricSource(s); !found && !served.FirstStart(v.Cluster, s.MetricIn()) {
 			all = append(all, Problem{
-				Key: MetricUnknown, Severity: state.SeverityWarning, Subject: "service " + name,
+				Key: MetricUnknown, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 				Summary: fmt.Sprintf("the scaling metric of %s cannot be read: %s has no ready instance", name, s.MetricIn()),
 				Hint:    "the service will not scale in or sleep until " + s.MetricIn() + " is running",
 			})
@@ -307,23 +308,23 @@ func (v View) predatesReadiness(c Check) bool {
 // failed converts a failed check to a problem.
 func failed(host string, c Check) Problem {
 	p := Problem{
-		Key: Key(c.Name), Severity: c.Severity, Subject: "host " + host, Since: c.Since,
+		Key: Key(c.Name), Severity: c.Severity, Subject: about.Host.Subject(host), Since: c.Since,
 		Summary: fmt.Sprintf("%s on %s: %s", c.Name, host, c.Detail),
 	}
 	kind, name, _ := strings.Cut(c.Name, ":")
 	switch {
 	case kind == "database":
 		p.Key = DatabaseDown
-		p.Subject = "database " + name
+		p.Subject = about.Database.Subject(name)
 		p.Summary = fmt.Sprintf("database %s is not responding: %s", name, c.Detail)
 	case kind == "recovery":
 		p.Key = RecoveryNotReady
-		p.Subject = fmt.Sprintf("recovery of %s on %s", name, host)
+		p.Subject = about.Recovery.Subject(name + " on " + host)
 		p.Summary = fmt.Sprintf("%s could not be recovered on %s: %s", name, host, c.Detail)
 		p.Hint = "give " + host + " the files named in x-supervisor.backup and access to the image; the check repeats automatically"
 	case kind == "image":
 		p.Key = ImageMissing
-		p.Subject = "image " + name
+		p.Subject = about.Image.Subject(name)
 		p.Summary = fmt.Sprintf("image %s is missing on %s: %s", name, host, c.Detail)
 		p.Hint = restoreImageHint
 	case kind == "nginx" && c.Severity == state.SeverityError:
@@ -373,7 +374,7 @@ type Failure struct {
 func receivers(v View) (all []Problem) {
 	for _, name := range slices.Sorted(maps.Keys(v.Receivers)) {
 		all = append(all, Problem{
-			Key: NotificationFailing, Severity: state.SeverityWarning, Subject: "receiver " + name, Since: v.Receivers[name].Since,
+			Key: NotificationFailing, Severity: state.SeverityWarning, Subject: about.Receiver.Subject(name), Since: v.Receivers[name].Since,
 			Summary: fmt.Sprintf("%s is not receiving notifications: %s", name, cmp.Or(v.Receivers[name].Reason, "unknown")),
 			Hint:    "fix the receiver, then run: supervisord notify test " + name,
 		})

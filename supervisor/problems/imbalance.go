@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/capacity"
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -28,7 +29,7 @@ const (
 // on the instance count.
 func memory(v View, name string) (all []Problem) {
 	found := v.Memory[name]
-	subject := "service " + name
+	subject := about.Service.Subject(name)
 	policy := v.definition(name).Autoscale
 	if policy != nil && found.NotShared && policy.Bands[autoscale.Memory] != (autoscale.Band{}) && found.Use >= policy.Bands[autoscale.Memory].Above {
 		all = append(all, Problem{
@@ -89,7 +90,7 @@ func imbalance(v View, name string) []Problem {
 		}
 		cause, hint := imbalanceCause(v, name, all, hot, m)
 		return []Problem{{
-			Key: Imbalance, Severity: state.SeverityWarning, Subject: "service " + name,
+			Key: Imbalance, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("%s uses %s of its %s, the other instances of %s %s: %s", hot.Name, m.Amount(of(hot)), limit.called, name, m.Amount(others), cause),
 			Hint:    hint,
 		}}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -26,7 +27,7 @@ func (v View) job(name string) (all []Problem) {
 	}
 	if run.State == state.JobFailed {
 		all = append(all, Problem{
-			Key: JobFailed, Severity: state.SeverityError, Subject: "service " + name, Since: run.Ended,
+			Key: JobFailed, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: run.Ended,
 			Summary: fmt.Sprintf("%s has failed: %s", name, run.Why), Hint: fmt.Sprintf("supervisord logs %s; supervisord run-job %s", name, name),
 		})
 	}
@@ -46,7 +47,7 @@ func (v View) missedRun(name string, run state.JobRun, running bool) (Problem, b
 		return Problem{}, false
 	}
 	p := Problem{
-		Key: JobMissed, Severity: state.SeverityWarning, Subject: "service " + name, Since: run.Next,
+		Key: JobMissed, Severity: state.SeverityWarning, Subject: about.Service.Subject(name), Since: run.Next,
 		Summary: fmt.Sprintf("%s missed its run at %s", name, run.Next.UTC().Format(time.RFC3339)),
 	}
 	switch {
@@ -65,7 +66,7 @@ func workerExited(name string, exit state.WorkerExit) []Problem {
 		return nil
 	}
 	return []Problem{{
-		Key: ServiceExited, Severity: state.SeverityError, Subject: "service " + name, Since: exit.At,
+		Key: ServiceExited, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: exit.At,
 		Summary: fmt.Sprintf("%s exited with code 0 after %s and stays down because it has no restart policy", name, state.Brief(exit.Uptime)),
 		Hint:    fmt.Sprintf(`run supervisord start %s; set restart: always to keep it running, or restart: "no" if it is meant to exit`, name),
 	}}
@@ -83,7 +84,7 @@ func (v View) slowStarts() (all []Problem) {
 			hint = fmt.Sprintf("it is removed once it is ready; if it is stuck, run docker stop %s on %s", i.Name, i.Host)
 		}
 		all = append(all, Problem{
-			Key: SlowStart, Severity: state.SeverityWarning, Subject: "service " + i.Service, Since: i.PhaseAt,
+			Key: SlowStart, Severity: state.SeverityWarning, Subject: about.Service.Subject(i.Service), Since: i.PhaseAt,
 			Summary: fmt.Sprintf("%s is still starting and is left running because it is stateful: %s", i.Name, i.SlowStart), Hint: hint,
 		})
 	}
@@ -123,7 +124,7 @@ func (v View) outOfMemory() (all []Problem) {
 	for _, name := range slices.Sorted(maps.Keys(kills)) {
 		if its := kills[name]; len(its) >= oomReports {
 			all = append(all, Problem{
-				Key: OutOfMemory, Severity: state.SeverityWarning, Subject: "service " + name, Since: its[0].At,
+				Key: OutOfMemory, Severity: state.SeverityWarning, Subject: about.Service.Subject(name), Since: its[0].At,
 				Summary: fmt.Sprintf("processes of %s are repeatedly killed for running out of memory, last in %s", name, its[len(its)-1].Instance),
 				Hint:    "raise its memory limit, or run fewer workers in each instance",
 			})

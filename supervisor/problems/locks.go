@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -36,7 +37,7 @@ type LockWait struct {
 func (d Database) locked() Problem {
 	w := slices.MaxFunc(d.LockWaits, func(a, b LockWait) int { return cmp.Compare(a.Waiting, b.Waiting) })
 	p := Problem{
-		Key: DatabaseLocked, Severity: state.SeverityError, Subject: "database " + d.Name, Service: d.Name, Summary: w.Summary,
+		Key: DatabaseLocked, Severity: state.SeverityError, Subject: about.Database.Subject(d.Name), Service: d.Name, Summary: w.Summary,
 		Hint: fmt.Sprintf("end the blocking transaction with SELECT pg_terminate_backend(%d), which rolls it back, "+
 			"or abort the job with supervisord stop %s", w.BlockerPID, w.Job),
 	}

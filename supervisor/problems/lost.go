@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -44,7 +45,7 @@ func (v View) strandedHint(h state.Host, service string) string {
 func (v View) lostWith(h state.Host, stranded []string) Problem {
 	c := v.Cluster
 	p := Problem{
-		Key: HostLost, Severity: state.SeverityWarning, Subject: "host " + h.Name, Since: h.Lost,
+		Key: HostLost, Severity: state.SeverityWarning, Subject: about.Host.Subject(h.Name), Since: h.Lost,
 		Summary: "host " + h.Name + " is lost",
 		Hint:    "check the host, its network and its firewall, or remove it: supervisord hosts remove " + h.Name,
 	}
@@ -108,7 +109,7 @@ func (v View) strandedDown(all []Problem) []Problem {
 	for h := range v.Cluster.Hosts.Values() {
 		for _, name := range slices.DeleteFunc(v.Cluster.Stranded(h.Name), func(name string) bool { return !v.wanted(name) }) {
 			down := Problem{
-				Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: h.Lost,
+				Key: ServiceDown, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: h.Lost,
 				Summary: fmt.Sprintf("%s is down: its host %s is lost", name, h.Name), Hint: v.strandedHint(h, name),
 			}
 			all = append(slices.DeleteFunc(all, func(p Problem) bool { return p.Subject == down.Subject }), down)
@@ -116,7 +117,7 @@ func (v View) strandedDown(all []Problem) []Problem {
 				primary, _ := v.Cluster.PrimaryOf(name)
 				instance := cmp.Or(primary.Name, state.InstanceName(name, 1))
 				down.Key = DatabaseDown
-				down.Subject = "database " + instance
+				down.Subject = about.Database.Subject(instance)
 				down.Service = name
 				down.Summary = fmt.Sprintf("database %s is unreachable: its host %s is lost", instance, h.Name)
 				all = append(all, down)
@@ -170,7 +171,7 @@ func (v View) follows(p Problem, stranded string, lost time.Time) bool {
 	case LinkDown, DatabaseDown:
 		return v.serviceBehind(p) == stranded
 	case BackupOverdue:
-		return p.Subject == "backups of "+stranded
+		return p.Subject == about.Backups.Subject(stranded)
 	}
 	if !failing(p.Key) || p.Service == stranded {
 		return failing(p.Key)
@@ -195,7 +196,7 @@ func (v View) removed() (Problem, bool) {
 	for _, c := range v.Facts[v.Host].Checks {
 		if Key(c.Name) == HostRemoved {
 			return Problem{
-				Key: HostRemoved, Severity: state.SeverityError, Subject: "host " + v.Host, Since: c.Since,
+				Key: HostRemoved, Severity: state.SeverityError, Subject: about.Host.Subject(v.Host), Since: c.Since,
 				Summary: c.Detail + "; the other hosts no longer accept it, and its containers and nginx are not updated",
 				Hint:    "send no traffic here; to join again, stop the daemon, remove its containers, move its state directory away and run supervisord join",
 			}, true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -48,7 +49,7 @@ func maintenance(v View) (all []Problem) {
 			command = "supervisord hosts drain " + host
 		}
 		all = append(all, Problem{
-			Key: RebootNeeded, Severity: state.SeverityWarning, Subject: "host " + host, Since: due.Add(rebootPatience), Command: command,
+			Key: RebootNeeded, Severity: state.SeverityWarning, Subject: about.Host.Subject(host), Since: due.Add(rebootPatience), Command: command,
 			Summary: fmt.Sprintf("an update of %s has needed a reboot since %s", host, due.UTC().Format(time.DateOnly)), Hint: "run " + command,
 		})
 	}
@@ -91,7 +92,7 @@ func isStartingStandby(c state.Cluster, p Problem, host string) bool {
 		return false
 	}
 	i, _ := c.StandbyOf(p.Service)
-	return i.Host == host && i.Phase != state.Ready && p.Subject == "database "+i.Name
+	return i.Host == host && i.Phase != state.Ready && p.Subject == about.Database.Subject(i.Name)
 }
 
 // followsPair reports whether a problem is a likely effect of switching a primary away from a host, or of
@@ -100,9 +101,9 @@ func followsPair(v View, p Problem, host string) bool {
 	for pair := range v.Cluster.Pairs.Values() {
 		primary, _ := v.Cluster.PrimaryOf(pair.Service)
 		// A host's last report may name an instance that is gone.
-		ofServer := p.Key == DatabaseDown && isDatabaseOf(p.Subject, "service "+pair.Service)
+		ofServer := p.Key == DatabaseDown && isDatabaseOf(p.Subject, about.Service.Subject(pair.Service))
 		ofReads := p.Key == LinkDown && p.Service == state.ReadOnlyName(pair.Service)
-		ofStandby := ofReads || (ofServer && p.Subject != "database "+primary.Name)
+		ofStandby := ofReads || (ofServer && p.Subject != about.Database.Subject(primary.Name))
 		if ofStandby && pair.Standby.Host == host {
 			return true
 		}
@@ -142,7 +143,7 @@ func followsReboot(v View, p Problem, host string) bool {
 	c := v.Cluster
 	switch p.Key {
 	case HostLost, EngineDown, NginxDown, NginxOutdated, CannotSleep:
-		return p.Subject == "host "+host
+		return p.Subject == about.Host.Subject(host)
 	case NoLeader:
 		// Of two hosts, only one votes.
 		h, _ := c.Hosts.Get(host)
@@ -163,7 +164,7 @@ func followsReboot(v View, p Problem, host string) bool {
 			return true
 		}
 	case LinkDown:
-		if p.Subject == "host "+host {
+		if p.Subject == about.Host.Subject(host) {
 			return true
 		}
 	}

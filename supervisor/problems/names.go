@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -15,7 +16,7 @@ func names(v View, host string) (all []Problem) {
 	down := v.Facts[host].Names
 	for _, service := range slices.Sorted(maps.Keys(down)) {
 		all = append(all, Problem{
-			Key: NameDown, Severity: state.SeverityError, Subject: "service " + service,
+			Key: NameDown, Severity: state.SeverityError, Subject: about.Service.Subject(service),
 			Summary: fmt.Sprintf("instances on %s may not reach %s by name, because its load balancer does not work: %s", host, service, down[service]),
 			Hint:    "check the daemon's log: journalctl -u supervisord; while the load balancer cannot start, new instances take the name: supervisord restart " + service,
 		})

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -46,7 +47,7 @@ func overloaded(v View, name string) []Problem {
 		summary += fmt.Sprintf(": it serves %.0f of %.0f per second, and the load needs about %s", o.Served, offered, instances(needed))
 	}
 	return []Problem{{
-		Key: Overloaded, Severity: state.SeverityError, Subject: "service " + name, Summary: summary + "; " + limit,
+		Key: Overloaded, Severity: state.SeverityError, Subject: about.Service.Subject(name), Summary: summary + "; " + limit,
 		Hint: hint + "; to see what causes the load, run supervisord top " + name + " --by route",
 	}}
 }

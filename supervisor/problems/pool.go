@@ -3,9 +3,9 @@ package problems
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -130,7 +130,7 @@ func (v View) delayPoolAlerts(all []Problem) {
 	}
 	adding := booting(v.Cluster) || len(settling) > 0
 	for n, p := range all {
-		host, ofHost := strings.CutPrefix(p.Subject, "host ")
+		host, ofHost := about.Host.Name(p.Subject)
 		shortage := p.Key == HostFull || (p.Key == ServiceIncomplete && v.Pending[p.Service] != "" && v.failingSince(p.Service).IsZero())
 		if (adding && shortage) || (ofHost && settling[host] && p.Key != HostLost) {
 			all[n].minDuration = max(p.minDuration, firstStart)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/suggest"
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -39,9 +40,9 @@ func (v View) isPreview(project string) bool {
 // subject, so that its alert cannot take the place of the main project's alert.
 func (v View) linkSubject(host, service string) string {
 	if v.Cluster.Owns(service) {
-		return "host " + host
+		return about.Host.Subject(host)
 	}
-	return "service " + service
+	return about.Service.Subject(service)
 }
 
 // commandFor returns a command that acts on a service of any project.
@@ -73,10 +74,11 @@ func (v View) projectOf(p Problem) string {
 		// The evidence of one service holds the backups of all projects.
 		return ""
 	case ImageMissing:
-		return v.projectOfImage(strings.TrimPrefix(p.Subject, "image "))
+		image, _ := about.Image.Name(p.Subject)
+		return v.projectOfImage(image)
 	}
-	for _, kind := range []string{"service ", "database ", "backups of ", "storage of ", "recovery of "} {
-		if name, ok := strings.CutPrefix(p.Subject, kind); ok {
+	for _, kind := range []about.Kind{about.Service, about.Database, about.Backups, about.Storage, about.Recovery} {
+		if name, ok := kind.Name(p.Subject); ok {
 			return v.Cluster.ProjectOf(name)
 		}
 	}
@@ -119,7 +121,7 @@ func (v View) removals() (all []Problem) {
 		if names := waiting[h.Name]; len(names) > 0 && !h.IsLost() {
 			events := suggest.Command{Project: names[0], Args: "events"}
 			all = append(all, Problem{
-				Key: RemovalStuck, Severity: state.SeverityWarning, Subject: "host " + h.Name,
+				Key: RemovalStuck, Severity: state.SeverityWarning, Subject: about.Host.Subject(h.Name),
 				Summary: fmt.Sprintf("%s has not finished removing these projects: %s", h.Name, strings.Join(names, ", ")),
 				Hint:    fmt.Sprintf("run %s to see the cause, or check the daemon's log on %s", events, h.Name),
 			})

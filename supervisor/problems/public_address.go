@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -41,7 +42,7 @@ func invalidPublicIPs(c state.Cluster) (all []Problem) {
 		for _, label := range []string{state.LabelPublicIPv4, state.LabelPublicIPv6} {
 			if _, ok := state.ParsePublicIP(label, h.Labels[label]); !ok && h.Labels[label] != "" {
 				all = append(all, Problem{
-					Key: AddressStale, Severity: state.SeverityWarning, Subject: "host " + h.Name,
+					Key: AddressStale, Severity: state.SeverityWarning, Subject: about.Host.Subject(h.Name),
 					Summary: fmt.Sprintf("the label %s=%s of %s is not an address of that IP version, so it is not published", label, h.Labels[label], h.Name),
 					Hint:    "correct SUPERVISORD_LABEL in /etc/default/supervisord on " + h.Name + ", and restart the daemon",
 				})

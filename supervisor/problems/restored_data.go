@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/wording"
 )
@@ -14,9 +15,9 @@ func (v View) missingMigrations() (all []Problem) {
 		if missing == nil {
 			continue
 		}
-		p := Problem{Key: MigrationMissing, Severity: state.SeverityError, Subject: "database " + service, Since: history.Restored}
+		p := Problem{Key: MigrationMissing, Severity: state.SeverityError, Subject: about.Database.Subject(service), Since: history.Restored}
 		if _, isService := v.Cluster.Service(service); isService {
-			p.Subject = "service " + service
+			p.Subject = about.Service.Subject(service)
 		}
 		if missing.Unknown {
 			p.Severity = state.SeverityWarning

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -18,7 +19,7 @@ func (v View) rewinds() (all []Problem) {
 			continue
 		}
 		p := Problem{
-			Key: DataRewound, Severity: state.SeverityError, Subject: "service " + name, Since: scale.Rewind.Since,
+			Key: DataRewound, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: scale.Rewind.Since,
 			Summary: fmt.Sprintf("the data of %s on %s has gone back in time, probably to a snapshot", name, scale.Rewind.Host),
 			Hint:    "to continue with the older data, run supervisord data accept " + name,
 		}

@@ -3,6 +3,7 @@ package problems
 import (
 	"fmt"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -31,7 +32,7 @@ func brokenRoutes(v View, name string) []Problem {
 	}
 	rollback := v.commandFor(name, fmt.Sprint("rollback ", worst.Good))
 	return []Problem{{
-		Key: RouteBroken, Severity: state.SeverityError, Subject: "service " + name, Summary: summary, Command: rollback,
+		Key: RouteBroken, Severity: state.SeverityError, Subject: about.Service.Subject(name), Summary: summary, Command: rollback,
 		Hint: "see the requests with supervisord logs nginx --service " + name + " --level error, then deploy a fix or run " + rollback,
 	}}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -81,7 +82,7 @@ func (v View) services() (all []Problem) {
 func (v View) service(name string) (all []Problem) {
 	if scale, _ := v.Cluster.Scales.Get(name); scale.Stopped() {
 		return []Problem{{
-			Key: ServiceStopped, Severity: state.SeverityInfo, Subject: "service " + name, Since: scale.Rest.Since,
+			Key: ServiceStopped, Severity: state.SeverityInfo, Subject: about.Service.Subject(name), Since: scale.Rest.Since,
 			Summary: fmt.Sprintf("%s was stopped by %s", name, scale.Rest.By), Hint: "supervisord start " + name,
 		}}
 	}
@@ -96,7 +97,7 @@ func (v View) service(name string) (all []Problem) {
 	}
 	if last, asleep := v.Cluster.SleepOf(name); asleep {
 		return append(v.site(name), Problem{
-			Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: last.Since,
+			Key: ServiceDown, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: last.Since,
 			Summary: name + " fell asleep without a working instance", Hint: "to try again, run supervisord start " + name,
 		})
 	}
@@ -121,7 +122,7 @@ func (v View) resting(name string) bool {
 // shortfall is a problem, whatever its cause.
 func (v View) availability(name string) (all []Problem) {
 	scale, _ := v.Cluster.Scales.Get(name)
-	subject := "service " + name
+	subject := about.Service.Subject(name)
 	var unhealthy []state.Instance
 	for i := range v.Cluster.Replicas(name) {
 		if h, _ := v.Cluster.Hosts.Get(i.Host); i.Phase == state.Ready && i.Unhealthy != "" && !h.IsLost() {
@@ -164,7 +165,7 @@ func (v View) availability(name string) (all []Problem) {
 // down returns the problem of a service without a ready instance.
 func (v View) down(name, why, hint string) Problem {
 	p := Problem{
-		Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: v.downSince(name),
+		Key: ServiceDown, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: v.downSince(name),
 		Summary: fmt.Sprintf("%s is down: %s", name, orStarting(why)), Hint: hint,
 	}
 	f, _ := state.Failing(v.Cluster, name, v.Now)
@@ -184,7 +185,7 @@ func (v View) down(name, why, hint string) Problem {
 func (v View) allUnhealthy(name string, unhealthy []state.Instance) Problem {
 	_, since := unhealthySince(unhealthy)
 	p := Problem{
-		Key: ServiceDown, Severity: state.SeverityError, Subject: "service " + name, Since: since,
+		Key: ServiceDown, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: since,
 		Summary: fmt.Sprintf("all %s of %s are unhealthy: %s", instances(len(unhealthy)), name, unhealthy[0].Unhealthy),
 		Hint:    "check the service's dependencies and its health check; unhealthy instances keep serving until a replacement is healthy",
 	}
@@ -198,7 +199,7 @@ func (v View) allUnhealthy(name string, unhealthy []state.Instance) Problem {
 }
 
 func (v View) pending(name string) Problem {
-	return Problem{Key: ActionPending, Severity: state.SeverityWarning, Subject: "service " + name, Summary: name + ": " + v.Pending[name]}
+	return Problem{Key: ActionPending, Severity: state.SeverityWarning, Subject: about.Service.Subject(name), Summary: name + ": " + v.Pending[name]}
 }
 
 // crashing returns a problem while a service's instances are failing
@@ -212,7 +213,7 @@ func crashing(v View, name string) []Problem {
 		return nil
 	}
 	return []Problem{{
-		Key: CrashLoop, Severity: state.SeverityWarning, Subject: "service " + name, Since: v.failingSince(name),
+		Key: CrashLoop, Severity: state.SeverityWarning, Subject: about.Service.Subject(name), Since: v.failingSince(name),
 		Summary: fmt.Sprintf("%s failed %d times in a row: %s", name, f.Count, f.Reason), Hint: failureHint(name, f),
 	}}
 }
@@ -259,7 +260,7 @@ const restoreImageHint = "if the image is built from source, run supervisord up 
 
 // failureHint returns the hint for a service's last failure. An instance without an image has no logs.
 func failureHint(name string, f state.FailureStreak) string {
-	if strings.Contains(f.Reason, "image is not on this host") {
+	if f.LastFault() == state.FaultNoImage {
 		return restoreImageHint
 	}
 	return "supervisord logs " + name
@@ -287,28 +288,28 @@ func atMax(v View, name string) []Problem {
 	d, ok := v.Decisions[name]
 	if ok && d.Reason == autoscale.ReasonHostFull && d.Wanted > d.To {
 		return []Problem{{
-			Key: HostFull, Severity: state.SeverityWarning, Subject: "service " + name,
+			Key: HostFull, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("%s needs %s but stays at %d: no host has spare CPU", name, instances(d.Wanted), d.To),
 			Hint:    capacityHint(v.Cluster, "add a host or use larger hosts; supervisord ps shows CPU usage by instance"),
 		}}
 	}
 	if d.Reason == autoscale.ReasonBottleneck {
 		return []Problem{{
-			Key: Bottleneck, Severity: state.SeverityWarning, Subject: "service " + name,
+			Key: Bottleneck, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("requests to %s are waiting, and more instances did not serve more of them", name),
 			Hint:    "check its database, the services that it calls, and other processes on its hosts",
 		}}
 	}
 	if d.Reason == autoscale.ReasonLatencyUnmet {
 		return []Problem{{
-			Key: LatencyUnmet, Severity: state.SeverityWarning, Subject: "service " + name,
+			Key: LatencyUnmet, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("%s misses its latency objective, and more instances did not change that", name),
 			Hint:    "make the slow requests faster, or raise x-autoscale.latency",
 		}}
 	}
 	if d.Reason == autoscale.ReasonConnections && d.Wanted > d.To {
 		return []Problem{{
-			Key: ServiceAtMax, Severity: state.SeverityWarning, Subject: "service " + name,
+			Key: ServiceAtMax, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("%s needs %s, but %s", name, instances(d.Wanted), d.Basis.Connections),
 			Hint:    "use smaller connection pools, or raise the database's connection limit",
 		}}
@@ -317,7 +318,7 @@ func atMax(v View, name string) []Problem {
 		return nil
 	}
 	return []Problem{{
-		Key: ServiceAtMax, Severity: state.SeverityWarning, Subject: "service " + name,
+		Key: ServiceAtMax, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 		Summary: fmt.Sprintf("%s needs %s but is limited to %d", name, instances(d.Wanted), d.To),
 		Hint:    "raise x-autoscale.max, or give each instance more CPU or memory",
 	}}
@@ -332,13 +333,13 @@ func responseProblems(v View, name string) (all []Problem) {
 	}
 	if above := RuleOf(v.Cluster.Spec, ErrorRatio).Above; above > 0 && r.Errors/r.Requests >= above {
 		all = append(all, Problem{
-			Key: ErrorRatio, Severity: state.SeverityError, Subject: "service " + name,
+			Key: ErrorRatio, Severity: state.SeverityError, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("%.0f%% of requests to %s fail", 100*min(1, r.Errors/r.Requests), name), Hint: "supervisord logs " + name,
 		})
 	}
 	if above := RuleOf(v.Cluster.Spec, Latency).Above; above > 0 && r.P95 >= above {
 		all = append(all, Problem{
-			Key: Latency, Severity: state.SeverityWarning, Subject: "service " + name,
+			Key: Latency, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("the p95 latency of %s is %s", name, state.Brief(time.Duration(r.P95*float64(time.Second)))),
 			Hint:    "supervisord why " + name + " shows its resource usage",
 		})
@@ -406,7 +407,7 @@ func (v View) site(name string) []Problem {
 		return nil
 	}
 	return []Problem{{
-		Key: SiteRejected, Severity: state.SeverityWarning, Subject: "service " + name,
+		Key: SiteRejected, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 		Since:   v.since(state.EventSiteRejected, func(e state.Event) bool { return e.Service == name }),
 		Summary: fmt.Sprintf("nginx on %s rejected the configuration of %s, so the previous configuration stays active: %s", strings.Join(hosts, ", "), name, reason),
 		Hint:    "fix the x-ingress settings of " + name + " in the compose file",

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -23,7 +24,7 @@ func (v View) splitStorage(g state.SplitGroup) Problem {
 		where = append(where, m.Service+" on "+m.Host)
 	}
 	p := Problem{
-		Key: StorageSplit, Severity: state.SeverityWarning, Subject: "storage of " + first.Service,
+		Key: StorageSplit, Severity: state.SeverityWarning, Subject: about.Storage.Subject(first.Service),
 		Summary: "services that share storage do not see the same files: " + strings.Join(where, ", "),
 	}
 	for _, m := range g.Homes {
@@ -57,7 +58,7 @@ func (v View) storage() (all []Problem) {
 		}
 		reported[s.Service] = true
 		all = append(all, Problem{
-			Key: StorageMissing, Severity: state.SeverityError, Subject: "service " + s.Service,
+			Key: StorageMissing, Severity: state.SeverityError, Subject: about.Service.Subject(s.Service),
 			Summary: fmt.Sprintf("%s cannot start: its %s on %s %s", s.Service, s.Mount().Place(), s.Host, s.Missing.Phrase()),
 			Hint:    v.missingStorageHint(s),
 		})

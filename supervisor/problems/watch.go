@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -172,7 +173,7 @@ func (w *Watch) gone(v View, id string) bool {
 	}
 	key, subject, _ := strings.Cut(id, " ")
 	// A service that keeps crashing is ready for a moment after each start.
-	if name, ok := strings.CutPrefix(subject, "service "); ok && (Key(key) == ServiceDown || Key(key) == ServiceIncomplete) {
+	if name, ok := about.Service.Name(subject); ok && (Key(key) == ServiceDown || Key(key) == ServiceIncomplete) {
 		if f, failing := state.Failing(v.Cluster, name, v.Now); failing && f.Count >= crashes && v.wanted(name) && v.recovered(name, f.Last) {
 			return false
 		}
@@ -225,7 +226,7 @@ func Silenced(c state.Cluster, at time.Time, names ...string) (until time.Time) 
 // isDatabaseOf reports whether a subject such as "database db-1" is an instance of a
 // subject such as "service db".
 func isDatabaseOf(database, service string) bool {
-	name, isService := strings.CutPrefix(service, "service ")
-	slot, isInstance := strings.CutPrefix(database, "database "+name+"-")
+	name, isService := about.Service.Name(service)
+	slot, isInstance := strings.CutPrefix(database, about.Database.Subject(name)+"-")
 	return isService && isInstance && slot != "" && strings.Trim(slot, "0123456789") == ""
 }

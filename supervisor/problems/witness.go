@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -26,7 +27,7 @@ func (v View) unreconciled() (all []Problem) {
 			hint = fmt.Sprintf("to restore them, run %s; %s", v.restoreUnknown(l.Service, newest), hint)
 		}
 		all = append(all, Problem{
-			Key: BackupsUnreconciled, Severity: state.SeverityWarning, Subject: "backups of " + l.Service, Since: l.Found,
+			Key: BackupsUnreconciled, Severity: state.SeverityWarning, Subject: about.Backups.Subject(l.Service), Since: l.Found,
 			Summary: evidence + "; a host may have been restored or cloned, so no backup is deleted", Hint: hint,
 		})
 	}

@@ -168,6 +168,8 @@ type FailureStreak struct {
 	// Reason and Host describe the last failure.
 	Reason string `json:"reason"`
 	Host   string `json:"host,omitempty"`
+	// Fault classifies Reason; see LastFault.
+	Fault Fault `json:"fault,omitempty"`
 	// Unstartable is the hash of an earlier definition whose container could not be
 	// started, if that was the last failure. It requires stateformat.Stages.
 	Unstartable string `json:"unstartable,omitempty"`

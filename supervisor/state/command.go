@@ -136,6 +136,8 @@ type Observe struct {
 type Fail struct {
 	ID     string `json:"id"`
 	Reason string `json:"reason"`
+	// Fault classifies the failure of a launch.
+	Fault Fault `json:"fault,omitempty"`
 	// NameTaken means that an unmanaged container has the name, so the slot is
 	// skipped from now on.
 	NameTaken bool `json:"name_taken,omitempty"`

@@ -230,7 +230,7 @@ func (ch *change) extendStreak(i Instance, cmd Fail) FailureStreak {
 	if served || ch.now.Sub(f.Last) >= streakExpiry {
 		f.Count = 0
 	}
-	f = FailureStreak{Service: i.Service, Count: f.Count + 1, Last: ch.now, Reason: cmd.Reason, Host: i.Host, TakenSlots: f.TakenSlots}
+	f = FailureStreak{Service: i.Service, Count: f.Count + 1, Last: ch.now, Reason: cmd.Reason, Fault: cmd.Fault, Host: i.Host, TakenSlots: f.TakenSlots}
 	if cmd.NameTaken && !slices.Contains(f.TakenSlots, i.Slot) {
 		// The next instance gets another name and needs no backoff.
 		f.Count--

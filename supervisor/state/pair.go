@@ -56,6 +56,9 @@ type Pair struct {
 	Switch Switch `json:"switch,omitzero"`
 	// Error is the last reason why the standby is not ready.
 	Error string `json:"error,omitempty"`
+	// Fault classifies Error, and FaultHost is the standby's host at that time; see LastFault.
+	Fault     Fault  `json:"fault,omitempty"`
+	FaultHost string `json:"fault_host,omitempty"`
 	// Failures counts the consecutive failures of standbys, and Retry is the earliest time of
 	// the next attempt.
 	Failures int       `json:"failures,omitempty"`
@@ -299,7 +302,7 @@ func (ch *change) takeOver(p *Pair) {
 	p.Sync = SyncOff
 	p.Fenced = ""
 	// Earlier failures of the standby say nothing about its promotion.
-	p.Error = ""
+	p.setError("")
 	p.Failures = 0
 	p.Retry = time.Time{}
 	p.Standby.Unfit = ""
@@ -341,7 +344,9 @@ func (ch *change) failStandby(i Instance, reason string) {
 	ch.enter(i, Failed, reason)
 	p, _ := ch.Pairs.Get(i.Service)
 	p.Failures++
-	p.Error, p.Retry, p.Standby.Streaming = i.Name+" failed: "+reason, ch.now.Add(Backoff(p.Failures)), false
+	p.setError(i.Name + " failed: " + reason)
+	p.Retry = ch.now.Add(Backoff(p.Failures))
+	p.Standby.Streaming = false
 	ch.putPair(p)
 	e := instanceEvent(EventInstanceFailed, i)
 	e.Reason = reason

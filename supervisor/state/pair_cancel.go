@@ -10,7 +10,7 @@ const OtherDatabase = "the standby's storage has another database"
 func (p Pair) PromotionFailed(c Cluster) bool {
 	i, _ := c.StandbyOf(p.Service)
 	return p.Switch.Phase == SwitchPromoting &&
-		(p.Error == OtherDatabase || p.Standby.Unfit != "" || (p.Broken() && i.Phase != Ready))
+		(p.LastFault() == FaultOtherDatabase || p.Standby.Unfit != "" || (p.Broken() && i.Phase != Ready))
 }
 
 // cancelPromotion stops the standby of a failed promotion. revertPromotion does the rest.

@@ -89,9 +89,9 @@ func (cmd PlaceStandby) apply(ch *change) error {
 	if ch.Supports(stateformat.Checkouts) {
 		p.Standby.Revision, p.Standby.Limits, p.Standby.Unfit = s.Hash, p.Limits, ""
 	}
-	if p.Error == OtherDatabase {
+	if p.LastFault() == FaultOtherDatabase {
 		// The files may have been repaired.
-		p.Error = ""
+		p.setError("")
 	}
 	ch.putPair(p)
 	return nil
@@ -240,6 +240,8 @@ type AdvancePair struct {
 	Version uint64   `json:"version"`
 	Step    PairStep `json:"step"`
 	Reason  string   `json:"reason,omitempty"`
+	// Fault classifies the Reason of StepError.
+	Fault Fault `json:"fault,omitempty"`
 
 	Instance  string        `json:"instance,omitempty"`
 	Origin    PairOrigin    `json:"origin,omitzero"`
@@ -271,14 +273,18 @@ func (cmd AdvancePair) apply(ch *change) error {
 func (cmd AdvancePair) report(p *Pair) (applied bool) {
 	switch {
 	case cmd.Step == StepError:
-		p.Error = cmd.Reason
+		p.setError(cmd.Reason)
+		if cmd.Fault != "" {
+			p.Fault = cmd.Fault
+			p.FaultHost = p.Standby.Host
+		}
 	case cmd.Step == StepReached && p.Standby.Stage == StandbyBuilt:
 		p.Standby.Reached = max(p.Standby.Reached, cmd.Position)
 	case cmd.Step == StepFitness && p.Standby.Stage == StandbyBuilt:
 		p.Standby.Unfit = cmd.Reason
 	case cmd.Step == StepReport && p.Standby.Stage == StandbyBuilt:
 		if cmd.Streaming && !p.Standby.Streaming {
-			p.Error = ""
+			p.setError("")
 			p.Failures = 0
 		}
 		p.Standby.Streaming = cmd.Streaming
@@ -307,7 +313,7 @@ func (cmd AdvancePair) replicate(ch *change, p *Pair) (applied bool) {
 		p.Standby.Stage = StandbyOffered
 	case cmd.Step == StepBuilt && stage == StandbyOffered:
 		p.Standby.Stage = StandbyBuilt
-		p.Error = ""
+		p.setError("")
 	case cmd.Step == StepJoin && stage == StandbyBuilt && p.Sync == SyncOff && verified:
 		p.Sync, p.Joined = SyncJoining, p.Version
 	case cmd.Step == StepSynced && p.Sync != SyncOff && verified:
@@ -316,13 +322,14 @@ func (cmd AdvancePair) replicate(ch *change, p *Pair) (applied bool) {
 		}
 		p.Sync = SyncOn
 		p.Fenced = primary.ID
-		p.Error = ""
+		p.setError("")
 	case cmd.Step == StepLeave && p.Sync != SyncOff:
 		ch.leaveSync(p, SeverityWarning, cmd.Reason)
-		p.Error = cmd.Reason
+		p.setError(cmd.Reason)
 	case cmd.Step == StepDrop && stage != "":
 		ch.dropStandby(p, cmd.Reason)
-		p.Error, p.Retry = cmd.Reason, ch.now.Add(rebuildDelay)
+		p.setError(cmd.Reason)
+		p.Retry = ch.now.Add(rebuildDelay)
 	default:
 		return false
 	}
@@ -374,7 +381,7 @@ func (ch *change) promoted(p *Pair, i Instance) {
 	p.Switch.Phase = ""
 	p.Switch.Since = ch.now
 	p.Standby = Standby{}
-	p.Error = ""
+	p.setError("")
 	p.Failures = 0
 	p.Retry = time.Time{}
 	if s.Checkpoint != 0 {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/supervisor/internal/about"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/proof"
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -168,7 +169,8 @@ func blockers(v problems.View) []problems.Problem {
 		keys = append(keys, problems.StandbyNotReady)
 	}
 	return slices.DeleteFunc(problems.Find(v), func(p problems.Problem) bool {
-		return !slices.Contains(keys, p.Key) || p.Project != "" || v.Cluster.InPool(strings.TrimPrefix(p.Subject, "host "))
+		name, _ := about.Host.Name(p.Subject)
+		return !slices.Contains(keys, p.Key) || p.Project != "" || v.Cluster.InPool(name)
 	})
 }
 
@@ -188,7 +190,7 @@ func unhealthy(v problems.View, hosts []string) string {
 // unhealthyElsewhere returns a problem of another host, which makes the current host indispensable.
 func unhealthyElsewhere(v problems.View, host string) string {
 	for _, p := range blockers(v) {
-		if strings.HasPrefix(p.Subject, "host ") && p.Subject != "host "+host && p.Key != problems.LinkDown {
+		if about.Host.Is(p.Subject) && p.Subject != about.Host.Subject(host) && p.Key != problems.LinkDown {
 			return p.Summary
 		}
 	}

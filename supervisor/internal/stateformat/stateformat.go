@@ -50,6 +50,6 @@ const (
 	Migrations = 17
 	// Avoidance adds the instances that nginx avoids, and the old instances that a release holds in reserve.
 	Avoidance = 18
-	// HostProofs adds the evidence that a host works after its maintenance or upgrade.
+	// HostProofs adds the faults of failures. Its hosts filter their ports, and prove themselves after maintenance.
 	HostProofs = 19
 )

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -240,12 +241,18 @@ func (t turn) step(step state.PairStep, reason string) Action {
 	return Action{Kind: Propose, Step: state.AdvancePair{Service: t.Service, Version: t.pair.Version, Step: step, Reason: reason, Instance: t.instance.ID}}
 }
 
-// recordError records an error unless the state already has it. It seldom replaces another
+func (t turn) recordError(reason string) Action { return t.recordFault(state.FaultOther, reason) }
+
+// recordFault records an error unless the state already has it. It seldom replaces another
 // error, because the two hosts would otherwise take turns without pause.
-func (t turn) recordError(reason string) Action {
+func (t turn) recordFault(fault state.Fault, reason string) Action {
 	if t.pair.Error == reason || (t.pair.Error != "" && t.Now.Sub(t.complained) < reportEvery) {
 		return Action{}
 	}
 	t.complained = t.Now
-	return t.step(state.StepError, reason)
+	a := t.step(state.StepError, reason)
+	if t.Cluster.Supports(stateformat.HostProofs) {
+		a.Step.Fault = fault
+	}
+	return a
 }

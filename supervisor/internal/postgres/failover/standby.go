@@ -33,7 +33,7 @@ func (t turn) standby() Action {
 	// An image initializes a new database if it finds no data.
 	switch other := t.up && t.Server.System != p.Origin.System; {
 	case p.Switch.Phase == state.SwitchPromoting && other:
-		return t.recordError(state.OtherDatabase)
+		return t.recordFault(state.FaultOtherDatabase, state.OtherDatabase)
 	case p.Switch.Phase == state.SwitchPromoting:
 		return firstOf(t.raiseLimits, t.reportFitness, t.promote)
 	case other || (t.up && !t.Server.Recovery):
@@ -104,7 +104,7 @@ func (t turn) build() Action {
 	if t.Cloned == t.pair.Serial {
 		return t.step(state.StepBuilt, "")
 	}
-	if a := t.recordError(t.CloneError); t.CloneError != "" && a.Kind != "" {
+	if a := t.recordFault(state.FaultClone, t.CloneError); t.CloneError != "" && a.Kind != "" {
 		return a
 	}
 	return Action{Kind: Clone}
