@@ -26,7 +26,7 @@ func everyCommand(f func(path string, c *cobra.Command)) {
 func TestEveryCommandSupportsJSON(t *testing.T) {
 	without := []string{
 		// These print nothing, or output meant for people or a shell.
-		"run", "relay", "mirror", "volume-tool", "dial-stdio", "install", "demo", "demo backend", "monitoring scrape-config", "monitoring rules", "monitoring dashboard", "exec", "run-once", "cp", "help", "completion", "completion bash", "completion zsh", "completion fish", "completion powershell",
+		"run", "relay", "mirror", "volume-tool", "dial-stdio", "filter-ports", "install", "demo", "demo backend", "monitoring scrape-config", "monitoring rules", "monitoring dashboard", "exec", "run-once", "cp", "help", "completion", "completion bash", "completion zsh", "completion fish", "completion powershell",
 		// These only group subcommands.
 		"backup", "data", "api-token", "token", "cache", "monitoring", "export", "notify",
 	}

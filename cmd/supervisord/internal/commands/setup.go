@@ -56,15 +56,13 @@ setup uses the hosts of that context.`,
 	c.Flags().StringVar(&f.network, "network", "", "subnet of the hosts' cluster addresses, such as 10.0.0.0/24")
 	c.Flags().StringVar(&f.from, "from", "", "directory with the files of make release, for hosts that cannot run this binary")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "replace nginx's sites, or another build of this version, without asking")
-	c.Flags().DurationVar(&f.timeout, "timeout", 5*time.Minute, "how long to wait for each host to become healthy")
+	cli.RegisterTimeout(c, &f.timeout, 5*time.Minute)
+	c.Flags().Lookup("timeout").Usage = "how long to wait for each host to become healthy, or 0 for no limit"
 	return c
 }
 
 func (f *setupFlags) options() (setup.Options, error) {
 	o := setup.Options{Version: f.ReadVersion().Version, WireGuard: f.wireguard}
-	if f.timeout <= 0 {
-		return o, errors.New("--timeout must be positive")
-	}
 	if f.network == "" {
 		return o, nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/setup"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -17,7 +18,7 @@ import (
 func onLaptop(t *testing.T, header, args string) (code int, output string) {
 	t.Helper()
 	if installed() || exists("/run/supervisord") {
-		t.Skip("this machine is a host")
+		testenv.Inapplicable(t, "this machine is a host")
 	}
 	dir := t.TempDir()
 	t.Chdir(dir)

@@ -103,7 +103,7 @@ func (r *Runner) await(ctx context.Context, h *Host, timeout, lasting time.Durat
 		switch {
 		case err == nil && time.Since(goodSince) >= lasting:
 			return nil
-		case err != nil && time.Since(start) >= timeout:
+		case err != nil && timeout > 0 && time.Since(start) >= timeout:
 			return fmt.Errorf("after %s: %w", timeout, err)
 		case err != nil && time.Since(start) >= quietWait && err.Error() != shown:
 			shown = err.Error()

@@ -17,7 +17,7 @@ import (
 type Runner struct {
 	Plan  *Plan
 	Files Files
-	// Timeout limits each wait for a healthy cluster.
+	// Timeout limits each wait for a healthy cluster, unless it is 0.
 	Timeout time.Duration
 	// Report shows progress. It is never called concurrently.
 	Report func(h *Host, text string)

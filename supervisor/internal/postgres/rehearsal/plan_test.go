@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/footprint"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -130,7 +131,7 @@ func TestPlanRejects(t *testing.T) {
 	db, migrate := postgres("db", "postgres:15"), job("migrate", "migrate:1", "db")
 	noDumps, older := clusterOf(db, migrate), clusterOf(db, migrate)
 	noDumps.Backups = state.Table[state.BackupRecord]{}
-	older.Hosts = older.Hosts.Put("h1", state.Host{Name: "h1", Format: state.Format - 2, Version: "0.16.0"})
+	older.Hosts = older.Hosts.Put("h1", state.Host{Name: "h1", Format: stateformat.Billing, Version: "0.16.0"})
 	for want, k := range map[string]struct {
 		c    state.Cluster
 		spec state.Spec
