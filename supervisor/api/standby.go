@@ -82,7 +82,13 @@ func (s *server) switchPrimary(r *http.Request) (any, error) {
 		p, _ := s.current(r).Pairs.Get(name)
 		return p.Switch.Phase != ""
 	}
-	if err := inTurn(r, isSwitching, func() error { return s.beginSwitch(r, name, body) }); err != nil {
+	attempt := func() error {
+		err := s.beginSwitch(r, name, body)
+		// Only the switch of a healthy primary waits. The operator has accepted no loss from a later failure.
+		body.Force = false
+		return err
+	}
+	if err := inTurn(r, isSwitching, attempt); err != nil {
 		return nil, err
 	}
 	return s.view(r).standby(name), nil

@@ -43,7 +43,10 @@ data, and waits until the database serves.`,
 		order.By = e.User()
 		warnings := switchWarnings(ctx, client, func(s api.Standby) bool { return s.Service == args[0] && !order.Cancel })
 		begun, err := progress.InTurn(ctx, e.Err, timeout, func() (api.Standby, error) {
-			return api.Data{Client: client.WithoutWaiting()}.Switch(ctx, args[0], order)
+			status, err := api.Data{Client: client.WithoutWaiting()}.Switch(ctx, args[0], order)
+			// --force does not cover a primary that fails during the wait.
+			order.Force = false
+			return status, err
 		})
 		if err != nil {
 			return begun, cli.AboutService(ctx, client, args[0], err)
