@@ -49,7 +49,7 @@ func TestSetupUsageErrors(t *testing.T) {
 		"--context a/b ssh://web1":             "expected up to 63 letters",
 		"ssh://web1 web2":                      "expected ssh://",
 		"--url ssh://web1":                     "pass the hosts as arguments",
-		"--timeout 0s":                         "--timeout",
+		"--timeout -1s":                        "--timeout",
 		"--network 10.0.0.1":                   "expected a subnet",
 		"--wireguard --network fd00::/64":      "private IPv4 subnet",
 		"--wireguard --network 203.0.113.0/24": "private IPv4 subnet",

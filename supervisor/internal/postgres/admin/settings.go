@@ -56,7 +56,7 @@ func (s *Server) SaveSettings(ctx context.Context, dataDir string) error {
 }
 
 // CopySetting gives a parameter the value that it has in from, or resets it if it has none. It fails if the
-// server would then lack a file that it needs to start.
+// server would then lack a file or the memory that it needs to start.
 func (s *Server) CopySetting(ctx context.Context, name string, from Settings) error {
 	value, err := from.expression(name)
 	if err != nil {
@@ -67,10 +67,42 @@ func (s *Server) CopySetting(ctx context.Context, name string, from Settings) er
 			return fmt.Errorf("check the files that the setting needs: %w", err)
 		}
 	}
+	if check := from.memoryCheck(name); check != "" {
+		fits, err := s.Query(ctx, queryTimeout, check)
+		if err != nil {
+			return fmt.Errorf("check the host's memory: %w", err)
+		}
+		if strings.TrimSpace(fits) != "t" {
+			return errors.New("the host lacks the memory")
+		}
+	}
 	// Before PostgreSQL 17, ALTER SYSTEM rejects a parameter of a library that is not loaded, unless the session has it.
 	_, err = s.Query(ctx, queryTimeout, fmt.Sprintf(`SELECT set_config(%[1]s, '', false) WHERE current_setting(%[1]s, true) IS NULL;
 ALTER SYSTEM SET "%[2]s" = %[3]s; SELECT pg_reload_conf();`, literal(name), strings.ReplaceAll(name, `"`, `""`), value))
+	if secret := from[name]; err != nil && secret != "" {
+		// PostgreSQL quotes a value that it rejects.
+		return errors.New(strings.ReplaceAll(err.Error(), `"`+secret+`"`, "(hidden)"))
+	}
 	return err
+}
+
+// memoryCheck returns a query for whether the host has the memory for a parameter, or "" if it needs none.
+func (all Settings) memoryCheck(name string) string {
+	memory := func(field string) string {
+		return "substring(pg_read_file('/proc/meminfo', 0, 65536) FROM '" + field + ": *([0-9]+)')::bigint"
+	}
+	value, set := all[name]
+	switch {
+	case set && name == "shared_buffers":
+		size := "pg_size_bytes(" + literal(strings.ToLower(value)) + ")"
+		if !strings.Contains(value, "B") {
+			size += " * current_setting('block_size')::int"
+		}
+		return "SELECT " + size + " < 1024 * " + memory("MemTotal") + ";"
+	case set && name == "huge_pages" && !strings.EqualFold(value, "try"):
+		return "SELECT NOT " + literal(value) + "::boolean OR " + memory("HugePages_Total") + " > 0;"
+	}
+	return ""
 }
 
 // fileCheck returns a query that fails if a file is missing that a parameter needs, or "" if it needs none.

@@ -94,6 +94,7 @@ func TestSettingsFollowThePrimary(t *testing.T) {
 	// Only the standby has loaded the library that validates this value.
 	runSQL(primary, `SET auto_explain.log_format = ''; ALTER SYSTEM SET auto_explain.log_format = 'none'; ALTER SYSTEM SET work_mem = '5MB';`)
 	follow("set auto_explain.log_format", map[string]string{"work_mem": "5MB"})
+	follow(`log_format": (hidden)`, nil)
 	primary.Run("sh", "-c", "echo '= =' >>"+primary.Dir+"/data/postgresql.conf")
 	follow("cannot be parsed", map[string]string{"work_mem": "5MB"})
 }
@@ -118,4 +119,15 @@ func TestSettingsWaitForTheirFiles(t *testing.T) {
 	follow("", map[string]string{"ssl": "on", "ssl_cert_file": "new.crt", "hba_file": rules})
 	runSQL(primary, "ALTER SYSTEM RESET ALL")
 	follow("", map[string]string{"ssl": "off", "ssl_cert_file": "server.crt"})
+}
+
+func TestSettingsWaitForMemory(t *testing.T) {
+	primary, standby, follow := followingPair(t)
+	runSQL(primary, "ALTER SYSTEM SET shared_buffers = '7TB'")
+	follow("lacks the memory", nil)
+	restartAfter(t, standby, "true")
+	runSQL(primary, "ALTER SYSTEM SET shared_buffers = 2560; ALTER SYSTEM SET huge_pages = off;")
+	follow("", nil)
+	restartAfter(t, standby, "true")
+	follow("", map[string]string{"shared_buffers": "20MB", "huge_pages": "off"})
 }
