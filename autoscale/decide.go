@@ -137,6 +137,7 @@ func (c *evaluation) measure(cores float64) {
 
 // byLoad decides from the load alone, ignoring any operator hold.
 func (c *evaluation) byLoad() {
+	tooFewFrames := c.out.frames < 2 && (c.capacity.queueFrom < 0 || len(c.h.frames) < 2)
 	switch killed := c.killedByLoad(); {
 	case c.Desired < c.min:
 		c.d.limit(ReasonAtMin, c.min)
@@ -148,7 +149,7 @@ func (c *evaluation) byLoad() {
 		c.scaleOutForKills(killed)
 	case c.Ready == 0 && c.Starting > 0, c.Ready > 0 && c.d.Warming > 0 && c.d.Counted+c.d.Missing == 0:
 		c.d.hold(ReasonWarmingUp)
-	case c.Ready == 0 || c.d.Counted == 0 || (c.out.frames < 2 && (c.capacity.queueFrom < 0 || len(c.h.frames) < 2)):
+	case c.Ready == 0 || c.d.Counted == 0 || tooFewFrames:
 		c.d.hold(ReasonMetricsMissing)
 	default:
 		if votes := c.votesOut(); len(votes) > 0 {

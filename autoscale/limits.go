@@ -44,7 +44,10 @@ func (c *evaluation) scaleOut(votes []vote) {
 	urgent := false
 	stood := c.Desired
 	for _, o := range votes {
-		if helps, helped := o.futile == "", v.futile == ""; (helps && !helped) || (helps == helped && o.wanted > v.wanted) {
+		helps := o.futile == ""
+		helped := v.futile == ""
+		larger := helps == helped && o.wanted > v.wanted
+		if (helps && !helped) || larger {
 			v = o
 		}
 		urgent = urgent || o.saturated || o.urgent
@@ -59,6 +62,7 @@ func (c *evaluation) scaleOut(votes []vote) {
 	// only while instances are starting and the others are not saturated.
 	coming := c.Starting > 0 || d.Warming > 0 || c.Ready < c.Desired
 	until := c.LastOut.Add(p.Cooldown)
+	cooldownApplies := p.Cooldown > defaultOutCooldown || (coming && !urgent)
 	switch {
 	case v.wanted <= c.Desired:
 		d.hold(ReasonWarmingUp)
@@ -68,7 +72,7 @@ func (c *evaluation) scaleOut(votes []vote) {
 		d.Reason = ReasonStabilizing
 	case d.limit(ReasonAtMax, min(d.To, c.max)):
 		d.Reason = ReasonAtMax
-	case c.Now.Before(until) && (p.Cooldown > defaultOutCooldown || (coming && !urgent)):
+	case c.Now.Before(until) && cooldownApplies:
 		d.hold(ReasonCooldown)
 		d.Until = until
 	default:
@@ -88,12 +92,13 @@ func (c *evaluation) scaleIn(v vote, reason Reason) {
 	d := &c.d
 	v.wanted = min(max(1, v.wanted), c.Desired)
 	d.adopt(v)
+	scalesOnCPU := c.modeled || (c.bands[CPU] != Band{} && !c.Policy.OfService())
 	switch {
 	case d.limit(ReasonAtMin, max(d.To, c.min)):
 		d.Reason = ReasonAtMin
 	case c.Rolling:
 		d.hold(ReasonDeploying)
-	case c.HostsFull && (c.modeled || (c.bands[CPU] != Band{} && !c.Policy.OfService())):
+	case c.HostsFull && scalesOnCPU:
 		// Usage may be low because the instances are starved of CPU.
 		d.hold(ReasonHostFull)
 	case c.capacity.queueFrom >= 0:

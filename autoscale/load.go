@@ -77,7 +77,8 @@ func (q *queues) demand(timeToServe time.Duration) demand {
 		}
 		// A jump needs a queue or a second sample as proof.
 		proven := min(load, previous)
-		if i == 0 || (waiting > 0 && (waited == 0 || f.AtLimit())) {
+		queueIsProof := waiting > 0 && (waited == 0 || f.AtLimit())
+		if i == 0 || queueIsProof {
 			proven = load
 		}
 		cost := max(d.cost, assumedCost/4)
@@ -98,7 +99,9 @@ func (q *queues) demand(timeToServe time.Duration) demand {
 
 func (f *Frame) showsCost() bool {
 	rate := f.Use[Requests]
-	return !f.Blind && !f.AtLimit() && f.Warming == 0 && rate > 0 && (rate >= leastRequests*float64(f.ready()) || f.Use[CPU] >= leastCPU)
+	reliable := !f.Blind && !f.AtLimit() && f.Warming == 0
+	busyEnough := rate >= leastRequests*float64(f.ready()) || f.Use[CPU] >= leastCPU
+	return reliable && rate > 0 && busyEnough
 }
 
 const (

@@ -44,7 +44,8 @@ func queuesOf(h history) queues {
 		requests = requests + f.Use[Requests]
 		n = n + 1
 		last := i == len(h.frames)-1 && math.IsInf(q.usual, 1)
-		if requests > 0 && (last || (n >= leastFrames && inFlight >= leastInFlight)) {
+		longEnough := n >= leastFrames && inFlight >= leastInFlight
+		if requests > 0 && (last || longEnough) {
 			q.usual = min(q.usual, inFlight/requests)
 			inFlight = 0
 			requests = 0

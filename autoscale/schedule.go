@@ -35,7 +35,8 @@ const ForeseenFrom = time.Minute
 // It never lowers the count and does not scale out on full hosts.
 func (c *evaluation) foresee() {
 	floor := min(c.Foreseen, c.max)
-	if c.TimeToServe < ForeseenFrom || floor <= c.d.To || (c.HostsFull && floor > c.Desired) {
+	lacksCapacity := c.HostsFull && floor > c.Desired
+	if c.TimeToServe < ForeseenFrom || floor <= c.d.To || lacksCapacity {
 		return
 	}
 	c.d.limit(ReasonForeseen, floor)

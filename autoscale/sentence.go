@@ -185,7 +185,10 @@ func (d Decision) inBand() string {
 
 // bound explains a count that is held at, or was moved to, a bound.
 func (d Decision) bound(name string) string {
-	if s := d.Scheduled; (d.Reason == ReasonAtMin && s.Min == d.To) || (d.Reason == ReasonAtMax && s.Max == d.To) {
+	s := d.Scheduled
+	atScheduledMin := d.Reason == ReasonAtMin && s.Min == d.To
+	atScheduledMax := d.Reason == ReasonAtMax && s.Max == d.To
+	if atScheduledMin || atScheduledMax {
 		name = fmt.Sprintf("%s since %q", name, s.At)
 	}
 	switch {

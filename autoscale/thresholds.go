@@ -23,7 +23,8 @@ func (c *evaluation) thresholdOut(m Metric) (vote, bool) {
 		// A CPU that is full and throttled counts as above any threshold.
 		full := use >= saturation-epsilon
 		throttled := c.throttled() >= throttledThreshold-epsilon
-		v.saturated = (full && throttled) || (over && (full || throttled))
+		strained := full || throttled
+		v.saturated = (full && throttled) || (over && strained)
 	}
 	if !over && !v.saturated {
 		return v, false
@@ -181,7 +182,8 @@ func (c *evaluation) withinBand() {
 	var measured sums
 	missing := false
 	for _, f := range c.h.last(c.Policy.In.Window) {
-		missing = missing || f.Missing > 0 || (f.Blind && c.Policy.OfService())
+		unmeasured := f.Missing > 0 || (f.Blind && c.Policy.OfService())
+		missing = missing || unmeasured
 		f.Missing = 0
 		f.Blind = false
 		measured.add(out, &f, &c.h.full)

@@ -108,7 +108,8 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 			evident = ofHost
 			tested = true
 		}
-		tested = tested || ((guess > 0 || c.queueFrom >= 0) && f.ready() > q.frames[max(0, i-1)].ready())
+		testing := guess > 0 || c.queueFrom >= 0
+		tested = tested || (testing && f.ready() > q.frames[max(0, i-1)].ready())
 		if q.waiting(i) == 0 {
 			if evident && tested && guess > 0 {
 				c.confirmed = guess
@@ -151,7 +152,9 @@ func (c *capacity) unrefuted(cores, usage float64) float64 {
 // core. A higher CPU limit suggests more threads, so the usage must then match closely.
 func (f *Frame) singleThreaded(ofHost bool) bool {
 	cores := f.cores()
-	near := (ofHost && cores >= 1-flat && cores <= 1.05) || (cores >= 0.98 && cores <= 1.02)
+	roughlyOne := cores >= 1-flat && cores <= 1.05
+	closeToOne := cores >= 0.98 && cores <= 1.02
+	near := (ofHost && roughlyOne) || closeToOne
 	return near && f.Use[Requests] == 0 && !f.Blind && f.CPUs > 0
 }
 
@@ -176,7 +179,8 @@ func (q *queues) plateau(from, i int, proven, earlier float64) (cores float64, e
 	extra := (q.rate(from, last+1) - q.rate(start, from)) * float64(n*q.frames[from].ready()) * q.every.Seconds()
 	rose := before > 0 && cores > before && extra > (1-flat)*q.waiting(last)
 	again := cores > 1.05*before && math.Abs(cores-earlier) < flat*earlier
-	return max(cores, proven), rose && (piled || again || q.frames[last].Queued > float64(f.ready()))
+	backedUp := q.frames[last].Queued > float64(f.ready())
+	return max(cores, proven), rose && (piled || again || backedUp)
 }
 
 // rate returns the mean requests per second of an instance in the frames [from, to).
