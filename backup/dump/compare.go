@@ -38,7 +38,8 @@ func loadedBy(into, database string) bool {
 		return true
 	}
 	rest, ok := strings.CutPrefix(database, into)
-	return ok && (rest == "" || (strings.HasPrefix(into, RestorePrefix) && len(rest) > 1 && rest[0] == '_' && strings.Trim(rest[1:], "0123456789") == ""))
+	numbered := len(rest) > 1 && rest[0] == '_' && strings.Trim(rest[1:], "0123456789") == ""
+	return ok && (rest == "" || (strings.HasPrefix(into, RestorePrefix) && numbered))
 }
 
 // leftover reports whether database was replaced by a restore or left by an
