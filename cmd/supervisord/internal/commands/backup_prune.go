@@ -56,7 +56,8 @@ lost, the data is moving, or the backups are not reconciled.`,
 			return r, cli.Refused("backup prune requires a newer daemon", "upgrade the hosts")
 		}
 		for _, b := range all.Expired[r.Service] {
-			if b.Hold == "" || b.Hold.Waits() || (beforeDeploy && b.Hold == state.HeldByRevision) || (missing && b.Hold == state.HeldByAbsence) {
+			overridden := (beforeDeploy && b.Hold == state.HeldByRevision) || (missing && b.Hold == state.HeldByAbsence)
+			if b.Hold == "" || b.Hold.Waits() || overridden {
 				r.Removed = append(r.Removed, b)
 			} else {
 				r.Held = append(r.Held, b)

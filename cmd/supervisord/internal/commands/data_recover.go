@@ -237,7 +237,8 @@ func (f *recoverFlags) plan(s api.Service, backups []api.Backup) (*recovery, err
 	if len(r.hosts) == 0 {
 		return nil, cli.Refused(fmt.Sprintf("cannot recover %s: %s", s.Name, s.Recovery.Obstacle), "")
 	}
-	if f.isOptional(s) || (r.shared && f.backup == "") || (f.empty && (f.from == "" || !s.Recovery.Restorable)) {
+	startsEmpty := f.empty && (f.from == "" || !s.Recovery.Restorable)
+	if f.isOptional(s) || (r.shared && f.backup == "") || startsEmpty {
 		return r, nil
 	}
 	at := slices.IndexFunc(backups, func(b api.Backup) bool {

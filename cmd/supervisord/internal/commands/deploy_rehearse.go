@@ -14,7 +14,8 @@ import (
 
 // checkRehearsal rejects the flags that have no meaning in a rehearsal.
 func (f *deployFlags) checkRehearsal() error {
-	if f.rehearse && (f.dryRun || f.resume || f.pull || f.Detach || f.canary != "") {
+	hasDeployFlags := f.dryRun || f.resume || f.pull || f.Detach || f.canary != ""
+	if f.rehearse && hasDeployFlags {
 		return cli.Usage(errors.New("--rehearse cannot be combined with --dry-run, --resume, --pull, --detach or --canary"))
 	}
 	return nil

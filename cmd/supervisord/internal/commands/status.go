@@ -178,7 +178,8 @@ func notableInstances(a statusAnswer) []api.Instance {
 		calm[v.Name] = isCalm(v)
 	}
 	return slices.DeleteFunc(slices.Clone(a.Instances), func(i api.Instance) bool {
-		settled := (i.Serving && (i.Routed || i.Address == "")) || i.Phase == state.Done || i.Phase == state.Parked
+		serving := i.Serving && (i.Routed || i.Address == "")
+		settled := serving || i.Phase == state.Done || i.Phase == state.Parked
 		return calm[i.Service] && settled && !i.Canary && !i.IsAdopted()
 	})
 }
