@@ -123,7 +123,9 @@ func (s *shown) next(out *bytes.Buffer, data []byte) int {
 // isControl reports whether r affects a terminal beyond being displayed: control
 // characters and text direction overrides.
 func isControl(r rune) bool {
-	return unicode.IsControl(r) || (r >= 0x202a && r <= 0x202e) || (r >= 0x2066 && r <= 0x2069)
+	bidiOverride := r >= 0x202a && r <= 0x202e
+	bidiIsolate := r >= 0x2066 && r <= 0x2069
+	return unicode.IsControl(r) || bidiOverride || bidiIsolate
 }
 
 // visible returns a printable form of a control character.
@@ -146,8 +148,9 @@ const maxColour = 16
 // there is none. complete is false if more data is needed to decide.
 func colour(data []byte) (length int, complete bool) {
 	for i, b := range data[:min(len(data), maxColour)] {
+		parameter := b == ';' || (b >= '0' && b <= '9')
 		switch {
-		case i == 0 || (i == 1 && b == '[') || (i > 1 && (b == ';' || (b >= '0' && b <= '9'))):
+		case i == 0 || (i == 1 && b == '[') || (i > 1 && parameter):
 		case i > 1 && b == 'm' && harmless(string(data[2:i])):
 			return i + 1, true
 		default:
@@ -162,8 +165,10 @@ func colour(data []byte) (length int, complete bool) {
 func harmless(parameters string) bool {
 	for p := range strings.SplitSeq(parameters, ";") {
 		n, err := strconv.Atoi(p)
+		style := n <= 4 || (n >= 22 && n <= 24)
+		foreground := (n >= 31 && n <= 37) || n == 39 || (n >= 90 && n <= 97)
 		switch {
-		case p == "", err == nil && (n <= 4 || (n >= 22 && n <= 24) || (n >= 31 && n <= 37) || n == 39 || (n >= 90 && n <= 97)):
+		case p == "", err == nil && (style || foreground):
 		default:
 			return false
 		}
