@@ -208,7 +208,9 @@ func (i Ingress) Validate() error {
 
 func (i Ingress) validate(p *problems) {
 	validateHosts(i.Hosts, p)
-	if i.Port < 0 || i.Port > 65535 || (i.Port == 0 && (!i.Rooted() || i.IsGateway())) {
+	outOfRange := i.Port < 0 || i.Port > 65535
+	missing := i.Port == 0 && (!i.Rooted() || i.IsGateway())
+	if outOfRange || missing {
 		p.add("port", "%d is not a port: expected the container's port, 1 to 65535", i.Port)
 	}
 	i.validateDomains(p)
