@@ -371,7 +371,8 @@ type work struct {
 func (w *work) start(ctx context.Context, a *Agent, c state.Cluster, ops []Op, now time.Time) {
 	for _, op := range ops {
 		key := op.Key()
-		if w.busy[key] || now.Before(w.notBefore[key]) || (op.Kind == OpRevive && !w.revived.due(op.Container.ID, now)) {
+		pending := w.busy[key] || now.Before(w.notBefore[key])
+		if pending || (op.Kind == OpRevive && !w.revived.due(op.Container.ID, now)) {
 			continue
 		}
 		w.busy[key] = true

@@ -159,7 +159,8 @@ func Diff(want state.Cluster, here Local) []Op {
 		// launch. Keep the one that the state names, or else a running one, or
 		// else the first.
 		if other, twice := byInstance[c.Instance]; twice {
-			if c.ID == i.Container || (other.ID != i.Container && c.Running && !other.Running) {
+			onlyOneRunning := c.Running && !other.Running
+			if c.ID == i.Container || (other.ID != i.Container && onlyOneRunning) {
 				c, other = other, c
 				byInstance[c.Instance] = other
 			}
@@ -224,6 +225,7 @@ func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
 	found := healthFinding(here, c)
 	turnedUnhealthy := found.Why != "" && i.Unhealthy == ""
 	recovered := found.Why == "" && i.Unhealthy != "" && here.Healthy[i.ID]
+	healthChanged := turnedUnhealthy || recovered
 	switch {
 	case c.PID == 0:
 		op.Kind = OpInspect
@@ -243,7 +245,7 @@ func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
 		return op, !parked && !state.StaleSite(want, i.Service, here.Host)
 	case i.Resizing && want.Spec.Services[i.Service].Hash == i.Revision:
 		op.Kind = OpRelimit
-	case i.Phase == state.Ready && i.Role != state.RoleJob && (turnedUnhealthy || recovered):
+	case i.Phase == state.Ready && i.Role != state.RoleJob && healthChanged:
 		op.Kind = OpHealth
 		op.Why = found.Why
 		op.Slow = found.Slow
@@ -360,7 +362,9 @@ func diffPartitioned(want state.Cluster, here Local) []Op {
 	var ops []Op
 	for _, c := range here.Containers {
 		i, known := want.Instances.Get(c.Instance)
-		serves := known && i.Host == here.Host && i.Container == c.ID && (i.Phase == state.Starting || i.Phase == state.Ready)
+		assignedHere := known && i.Host == here.Host && i.Container == c.ID
+		shouldRun := i.Phase == state.Starting || i.Phase == state.Ready
+		serves := assignedHere && shouldRun
 		switch op := (Op{Instance: i, Container: c}); {
 		case !serves:
 		case c.Running && c.PID == 0:

@@ -55,7 +55,8 @@ func exitReport(c state.Cluster, op Op) state.Command {
 	k := op.Container
 	stopped := k.Stopped || k.Unseen
 	clean := !stopped && !k.Running && k.ExitCode == 0 && !k.OOMKilled && !k.StartedAt.IsZero()
-	served := i.Phase == state.Ready && i.Unhealthy == "" && (i.Role == state.RoleServing || i.Role == state.RoleCanary)
+	servingRole := i.Role == state.RoleServing || i.Role == state.RoleCanary
+	served := i.Phase == state.Ready && i.Unhealthy == "" && servingRole
 	// No database exits by design.
 	database := definitionOf(c, i, k).Database != nil
 	if uptime := k.EndedAt.Sub(k.StartedAt); clean && served && !database && uptime >= usefulRun && c.Supports(stateformat.Work) {

@@ -103,7 +103,8 @@ func (w withoutEngine) run(ctx context.Context) error {
 // failed after repeated refusals. This does not count against its service.
 func (w withoutEngine) look(ctx context.Context, c state.Cluster, i state.Instance) error {
 	s, _ := c.ServiceOf(i)
-	if s.HasHome() || i.Phase != state.Ready || i.Address == "" || i.IsAdopted() || !c.Supports(stateformat.Operations) || w.cutOff() != nil {
+	replaceable := !s.HasHome() && i.Phase == state.Ready && i.Address != "" && !i.IsAdopted()
+	if !replaceable || !c.Supports(stateformat.Operations) || w.cutOff() != nil {
 		return nil
 	}
 	short, cancel := context.WithTimeout(ctx, reachTimeout)

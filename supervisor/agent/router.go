@@ -199,7 +199,8 @@ func awaited(c state.Cluster, h state.Host) bool {
 			continue
 		}
 		s, _ := c.ServiceOf(i)
-		if h.Routes < i.PhaseIndex && (!i.Active() || (i.Phase == state.Ready && s.Ingress != nil)) {
+		servesSite := i.Phase == state.Ready && s.Ingress != nil
+		if h.Routes < i.PhaseIndex && (!i.Active() || servesSite) {
 			return true
 		}
 	}

@@ -251,7 +251,9 @@ func (v *view) excuses(instance string, start time.Duration, now time.Time) bool
 		told, stops := v.signals[id]
 		began, restarted := v.restarts[id]
 		// The clock may have been set back since.
-		return (stops && now.Sub(told).Abs() < stopSignalWindow(c.Container)) || (restarted && now.Sub(began).Abs() < start)
+		stopping := stops && now.Sub(told).Abs() < stopSignalWindow(c.Container)
+		restarting := restarted && now.Sub(began).Abs() < start
+		return stopping || restarting
 	}
 	return false
 }
