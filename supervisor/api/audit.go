@@ -68,7 +68,8 @@ func (s *server) auditTrail(r *http.Request) (any, error) {
 	seen := map[string]bool{}
 	for _, e := range slices.Concat(slices.Collect(v.Access.Audit.Values()), pending, fileEdits(v.Cluster)) {
 		name := strings.TrimSuffix(e.Who, viaBrowser)
-		if !seen[e.ID] && !e.At.Before(since) && (who == "" || who == e.Who || who == name || "token "+who == name) {
+		byAuthor := who == "" || who == e.Who || who == name || "token "+who == name
+		if !seen[e.ID] && !e.At.Before(since) && byAuthor {
 			entries = append(entries, e)
 			seen[e.ID] = true
 		}
@@ -289,7 +290,8 @@ func (c *caller) attribute(claim string) string {
 	parts := byClaim.FindStringSubmatch(claim)
 	action := parts[1]
 	who := parts[2]
-	if who == "" || who == c.name || (who == "the web UI" && c.kind == kindSession) || numberedUser.MatchString(who) {
+	namesCaller := who == c.name || (who == "the web UI" && c.kind == kindSession)
+	if who == "" || namesCaller || numberedUser.MatchString(who) {
 		return action + c.name
 	}
 	return fmt.Sprintf("%s%s (client user %q)", action, c.name, excerpt.Head(who, maxClaim))

@@ -144,8 +144,8 @@ func (s *server) limitsSocket(r *http.Request) bool {
 	}
 	c, _ := s.backend.Current()
 	t, _ := s.validToken(c, hashToken(sent))
-	return t.Projects != "" || t.Role == state.APIRehearse ||
-		(t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/")))
+	restricted := t.Projects != "" || t.Role == state.APIRehearse
+	return restricted || (t.Hash == "" && (r.URL.Query().Has("project") || strings.HasPrefix(r.URL.Path, "/v1/projects/")))
 }
 
 // withSocketHint explains a denial on the socket, whose user may not know that the client has sent a token.

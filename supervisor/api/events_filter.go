@@ -26,7 +26,9 @@ type EventFilter struct {
 
 // Matches reports whether the filter selects an event.
 func (f EventFilter) Matches(e state.Event) bool {
-	return !e.At.Before(f.Since) && (f.Until.IsZero() || e.At.Before(f.Until)) && (f.Before == 0 || e.Seq < f.Before) &&
+	inPeriod := !e.At.Before(f.Since) && (f.Until.IsZero() || e.At.Before(f.Until))
+	onPage := f.Before == 0 || e.Seq < f.Before
+	return inPeriod && onPage &&
 		cmp.Or(e.Severity, state.SeverityOf(e.Kind)).AtLeast(f.Severity) &&
 		anyOf(f.Kinds, func(kind string) bool { return kind == string(e.Kind) }) &&
 		anyOf(f.Instances, func(name string) bool { return name == e.Instance }) &&

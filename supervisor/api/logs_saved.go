@@ -33,7 +33,8 @@ func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) 
 		host, known := c.Hosts.Get(e.Host)
 		// A pool host hands its logs over before it leaves.
 		available := (known && !host.IsLost()) || (!known && c.OwnsMachine(e.Host))
-		if !saved || seen[p] || !available || (service != "" && e.Service != service) {
+		otherService := service != "" && e.Service != service
+		if !saved || seen[p] || !available || otherService {
 			continue
 		}
 		// A job's log is the log of its last run.

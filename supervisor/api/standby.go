@@ -105,7 +105,8 @@ func (s *server) beginSwitch(r *http.Request, name string, body SwitchOrder) err
 		return &Error{Status: http.StatusConflict, Message: name + " was not switched, because " + why, Hint: "run supervisord status"}
 	}
 	// A failover waits for nothing.
-	planned := primary.Phase == state.Ready && !v.OnLostHost(primary) && (primary.Unhealthy == "" || !body.Force) && !body.Cancel
+	primaryRuns := primary.Phase == state.Ready && !v.OnLostHost(primary)
+	planned := primaryRuns && (primary.Unhealthy == "" || !body.Force) && !body.Cancel
 	b, blocked := v.entire.BlockerOf(v.Time, state.Operation{Kind: state.OperationSwitch, Service: name})
 	if planned && blocked && v.Spec.Services[name].HasStandby() {
 		return busy.Error(b)

@@ -120,7 +120,9 @@ func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 	var found Volume
 	var hosts []string
 	for _, v := range all.Volumes {
-		if (f.Name == v.Name || f.Name == v.ShortName()) && (f.Host == v.Host || (f.Host == "" && v.Role != "standby")) {
+		nameMatches := f.Name == v.Name || f.Name == v.ShortName()
+		hostMatches := f.Host == v.Host || (f.Host == "" && v.Role != "standby")
+		if nameMatches && hostMatches {
 			if !found.InUse {
 				found = v
 			}
