@@ -311,7 +311,9 @@ func concerns(c state.Cluster, e state.Event, s exchange.Subject) bool {
 	case exchange.OfService:
 		return e.Service == s.Name || (e.Service == "" && e.Instance == "")
 	case exchange.OfInstance:
-		return e.Instance == s.Name || (e.Instance == "" && e.Service != "" && strings.HasPrefix(s.Name, e.Service+"-")) || (e.Service == "" && e.Instance == "")
+		ofItsService := e.Instance == "" && e.Service != "" && strings.HasPrefix(s.Name, e.Service+"-")
+		general := e.Service == "" && e.Instance == ""
+		return e.Instance == s.Name || ofItsService || general
 	}
 	return e.Host == s.Name
 }
