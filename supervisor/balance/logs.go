@@ -138,7 +138,9 @@ func (r *logReader) read(ctx context.Context, f *logfile.File) error {
 }
 
 func (r *logReader) wants(l line) bool {
-	return l.text != "" && (r.query.Service == "" || l.service == r.query.Service) && (l.at.IsZero() || !l.at.Before(r.query.Since))
+	ofService := r.query.Service == "" || l.service == r.query.Service
+	inPeriod := l.at.IsZero() || !l.at.Before(r.query.Since)
+	return l.text != "" && ofService && inPeriod
 }
 
 func (r *logReader) write(l line) error {
