@@ -129,6 +129,7 @@ func readOwnMetric(at **state.OwnMetric, band *autoscale.Band) shape {
 		if v.kind != mapKind || len(r.errs) > before {
 			return
 		}
+		hasHTTPKeys := m.Port > 0 || m.Name != "" || len(m.Labels) > 0 || m.Shared
 		switch {
 		case v.get("per_instance") == nil:
 			r.path(p.child("per_instance"), "missing", "the target value per instance")
@@ -138,7 +139,7 @@ func readOwnMetric(at **state.OwnMetric, band *autoscale.Band) shape {
 			r.path(p.child("in"), "requires command", "command instead of path, or no in")
 		case m.Path != "" && m.Name == "":
 			r.path(p.child("name"), "missing", "the name of the metric at "+m.Path)
-		case m.Path == "" && (m.Port > 0 || m.Name != "" || len(m.Labels) > 0 || m.Shared):
+		case m.Path == "" && hasHTTPKeys:
 			r.path(p, "port, name, labels and shared require path", "only command, in, every and per_instance")
 		}
 		m.Shared = m.Shared || len(m.Command) > 0

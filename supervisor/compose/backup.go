@@ -294,7 +294,8 @@ func readRoleEndpoint(r *report, p place, v *value) string {
 func readEndpoint(r *report, p place, v *value) string {
 	str(r, p, v)
 	u, err := url.Parse(v.text)
-	if !r.isBad(p) && (err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.User != nil || u.RawQuery != "") {
+	invalid := err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.User != nil || u.RawQuery != ""
+	if !r.isBad(p) && invalid {
 		r.at(p, v, v.written(), "a URL such as https://s3.example.com")
 	}
 	return v.text

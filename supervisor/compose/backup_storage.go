@@ -120,7 +120,8 @@ func (b *builder) backupPath(p place, item *value, s state.Service) string {
 	const want = "the name of a writable volume of the service, or the target of a writable mount"
 	at := slices.IndexFunc(s.Container.Mounts, func(m state.Mount) bool {
 		named, declared := b.project.Volumes[item.text]
-		return path.Clean(m.Target) == path.Clean(item.text) || (declared && m.Type == "volume" && m.Source == named.Name && !m.ReadOnly)
+		mountsVolume := declared && m.Type == "volume" && m.Source == named.Name && !m.ReadOnly
+		return path.Clean(m.Target) == path.Clean(item.text) || mountsVolume
 	})
 	switch {
 	case at < 0 && path.IsAbs(item.text):

@@ -125,7 +125,9 @@ func (p *parser) checkout(in state.Inputs) *state.Checkout {
 // placeOf identifies a directory or a user of this machine. All CI jobs are one place, because
 // their machines and directories change. Host names are not used, because those of laptops change too.
 func placeOf(name string, env variables) string {
-	if ci := strings.ToLower(env["CI"]); (ci != "" && ci != "false" && ci != "0") || env["TF_BUILD"] != "" || env["JENKINS_URL"] != "" {
+	ci := strings.ToLower(env["CI"])
+	declaresCI := ci != "" && ci != "false" && ci != "0"
+	if declaresCI || env["TF_BUILD"] != "" || env["JENKINS_URL"] != "" {
 		return state.PlaceCI
 	}
 	machine, err := os.ReadFile("/etc/machine-id")

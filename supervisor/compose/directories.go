@@ -63,8 +63,8 @@ func (g *gatherer) isConfiguration(name string) bool {
 		}
 	}
 	expected := g.options.Expected != nil && g.options.Expected(name)
-	return (g.inProject(name) || g.supplied(name) || expected) && !g.usage.local[name] && g.writer(name, true) == "" &&
-		!HoldsData(g.spec, name)
+	ofProject := g.inProject(name) || g.supplied(name) || expected
+	return ofProject && !g.usage.local[name] && g.writer(name, true) == "" && !HoldsData(g.spec, name)
 }
 
 // HoldsData reports whether a path on the hosts overlaps a directory that a spec writes to without a

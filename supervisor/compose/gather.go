@@ -238,7 +238,8 @@ func (g *gatherer) stays(at place, name, why string) {
 func (g *gatherer) writer(name string, whole bool) string {
 	for _, service := range slices.Sorted(maps.Keys(g.spec.Services)) {
 		for _, m := range g.spec.Services[service].Container.Mounts {
-			if m.Type == types.VolumeTypeBind && !m.ReadOnly && isIn(path.Clean(m.Source), name) && (whole || !isIn(path.Clean(m.Source), g.dir)) {
+			writableBind := m.Type == types.VolumeTypeBind && !m.ReadOnly
+			if writableBind && isIn(path.Clean(m.Source), name) && (whole || !isIn(path.Clean(m.Source), g.dir)) {
 				return service
 			}
 		}
@@ -251,7 +252,8 @@ func (g *gatherer) mount(service string, m *state.Mount) {
 	name := path.Clean(m.Source)
 	at := place{"services", service}
 	ref, referenced := g.usage.references[[2]string{service, m.Target}]
-	if m.Type != types.VolumeTypeBind || g.usage.local[name] || (!referenced && !g.inProject(name) && !g.supplied(name)) {
+	ofHost := m.Type != types.VolumeTypeBind || g.usage.local[name]
+	if ofHost || (!referenced && !g.inProject(name) && !g.supplied(name)) {
 		return
 	}
 	if !m.ReadOnly {

@@ -229,7 +229,8 @@ func readUIURL(r *report, p place, v *value) string {
 func readPlainURL(r *report, p place, v *value, want string) string {
 	str(r, p, v)
 	u, err := url.Parse(v.text)
-	if !r.isBad(p) && (err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "") {
+	invalid := err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != ""
+	if !r.isBad(p) && invalid {
 		r.at(p, v, v.written(), want)
 	}
 	return v.text

@@ -287,7 +287,8 @@ func (b *builder) dependencies(config types.ServiceConfig) []state.Dependency {
 func (b *builder) dataOwnership(p place, config types.ServiceConfig, s state.Service) (alone, oneHost bool, files []string) {
 	database := s.Database != nil
 	for _, v := range config.Volumes {
-		if v.ReadOnly || v.Source == "" || (v.Type != types.VolumeTypeVolume && v.Type != types.VolumeTypeBind) || engineSocket(v.Source) {
+		otherType := v.Type != types.VolumeTypeVolume && v.Type != types.VolumeTypeBind
+		if v.ReadOnly || v.Source == "" || otherType || engineSocket(v.Source) {
 			continue
 		}
 		shared, explicit := b.mountSharing(p, v)

@@ -148,7 +148,8 @@ func (b *builder) readDNS(at **state.DNS) shape {
 		d.RFC2136 = provider.RFC2136
 		d.Cloudflare = provider.Cloudflare
 		d.Route53 = provider.Route53
-		if v.kind == mapKind && hasOneDNSMethod(r, p, v) && v.get("wait") == nil && (d.Cloudflare != nil || d.Route53 != nil) {
+		hasProvider := d.Cloudflare != nil || d.Route53 != nil
+		if v.kind == mapKind && hasOneDNSMethod(r, p, v) && v.get("wait") == nil && hasProvider {
 			// These providers accept a change before their name servers have it.
 			d.Wait = time.Minute
 		}
