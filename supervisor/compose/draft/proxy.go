@@ -66,7 +66,9 @@ func (c *conversion) inspect(s service) ownProxy {
 	}
 	p.behind = filter(c.services, func(app service) bool {
 		backend := backNames.MatchString(app.Name)
-		return app.serves() && !app.is(s) && ((backend && len(app.open()) == 0) || ((backend || app.port() != 0) && (s.dependsOn(app) || len(s.DependsOn) == 0)))
+		internalBackend := backend && len(app.open()) == 0
+		mayBeUpstream := (backend || app.port() != 0) && (s.dependsOn(app) || len(s.DependsOn) == 0)
+		return app.serves() && !app.is(s) && (internalBackend || mayBeUpstream)
 	})
 	return p
 }
@@ -90,7 +92,8 @@ func (c *conversion) discover() (ownProxy, bool) {
 	}
 	p.config = proxyconf.Discovered(all)
 	for _, m := range p.Container.Mounts {
-		if m.Type == "bind" && ((isProxyPath(m.Target) && !strings.Contains(m.Target, "cert")) || strings.Contains(m.Target, "traefik.") || strings.HasPrefix(m.Target, "/etc/traefik")) {
+		configuresTraefik := strings.Contains(m.Target, "traefik.") || strings.HasPrefix(m.Target, "/etc/traefik")
+		if m.Type == "bind" && ((isProxyPath(m.Target) && !strings.Contains(m.Target, "cert")) || configuresTraefik) {
 			p.config.Obstacles = append(p.config.Obstacles, "the settings in "+m.Target)
 		}
 	}
@@ -288,10 +291,11 @@ func (c *conversion) translateSite(p ownProxy, from proxyconf.Site, sites map[st
 		}
 		in, seen := own[s.Name]
 		port := cmp.Or(r.To.Port, s.port())
+		conflicts := seen && (in.port != port || in.strip != r.Strip)
 		switch _, taken := sites[s.Name]; {
 		case port == 0:
 			return fmt.Errorf("the port of %s is unknown: add it to expose", s.Name)
-		case taken || (seen && (in.port != port || in.strip != r.Strip)) || (seen && in.paths == nil && shadowed(r, routes)):
+		case taken || conflicts || (seen && in.paths == nil && shadowed(r, routes)):
 			return fmt.Errorf("it reaches %s in several ways, and a service has one x-ingress", s.Name)
 		case !seen:
 			in = site{hosts: from.Hosts, port: port, strip: r.Strip, headers: from.Headers, maxBody: p.config.MaxBody, readTimeout: p.config.ReadTimeout}
@@ -321,7 +325,8 @@ func (c *conversion) hostFiles(p ownProxy, files []proxyconf.Files) ([]proxyconf
 	var out []proxyconf.Files
 	for _, f := range files {
 		i := slices.IndexFunc(p.Container.Mounts, func(m state.Mount) bool {
-			return m.Source != "" && m.Subpath == "" && (m.Target == f.Dir || (m.Type == "bind" && strings.HasPrefix(f.Dir, m.Target+"/")))
+			holdsDir := m.Target == f.Dir || (m.Type == "bind" && strings.HasPrefix(f.Dir, m.Target+"/"))
+			return m.Source != "" && m.Subpath == "" && holdsDir
 		})
 		if i < 0 {
 			return nil, fmt.Errorf("it serves %s from %s, which is neither a host directory nor an entire volume", f.Path, f.Dir)

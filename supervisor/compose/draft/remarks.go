@@ -28,7 +28,8 @@ func (c *conversion) remark(s service) {
 		}
 	}
 	for _, m := range s.Container.Mounts {
-		if m.Type == "bind" && !m.ReadOnly && s.role != store && (m.Source == c.src.Options.Dir || sourcePath.MatchString(m.Target)) {
+		writableBind := m.Type == "bind" && !m.ReadOnly
+		if writableBind && s.role != store && (m.Source == c.src.Options.Dir || sourcePath.MatchString(m.Target)) {
 			c.notef("%s mounts the host directory %s: if that is source code for development, remove the mount", s.Name, m.Source)
 		}
 	}

@@ -90,6 +90,10 @@ func roleOf(s service) role {
 	named := func(words *regexp.Regexp) bool {
 		return words.MatchString(s.Name) && !backNames.MatchString(s.Name) && !frontNames.MatchString(s.Name)
 	}
+	namedProxy := proxyWords.MatchString(path.Base(image)) || proxyWords.MatchString(s.Name) || proxyNames.MatchString(s.Name) || (s.Name == "gateway" && s.port() == 80)
+	scheduled := s.Job != nil && s.Job.Schedule != ""
+	namedWorker := workerWords.MatchString(s.Name) && !s.publishes("80", "443")
+	startsWorker := workerStarts.MatchString(s.command()) && len(s.Container.Ports) == 0
 	switch {
 	case s.Database != nil:
 		return store
@@ -98,10 +102,9 @@ func roleOf(s service) role {
 	case storeWords.MatchString(image) || named(storeWords) || storeNames.MatchString(s.Name) ||
 		slices.ContainsFunc(s.Container.Ports, func(p state.Port) bool { return slices.Contains(storePorts(), p.Target) }):
 		return store
-	case s.Once() || (s.Job != nil && s.Job.Schedule != "") || (workerWords.MatchString(s.Name) && !s.publishes("80", "443")) || (workerStarts.MatchString(s.command()) && len(s.Container.Ports) == 0):
+	case s.Once() || scheduled || namedWorker || startsWorker:
 		return worker
-	case proxyWords.MatchString(path.Base(image)) || proxyWords.MatchString(s.Name) || proxyNames.MatchString(s.Name) ||
-		(s.Name == "gateway" && s.port() == 80) || slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return isProxyPath(m.Target) }):
+	case namedProxy || slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return isProxyPath(m.Target) }):
 		return proxy
 	}
 	return application

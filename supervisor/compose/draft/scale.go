@@ -68,8 +68,8 @@ func (c *conversion) single(s service) string {
 // written returns the mounts that make a service stateful.
 func (c *conversion) written(s service) []state.Mount {
 	return slices.DeleteFunc(slices.Clone(s.Container.Mounts), func(m state.Mount) bool {
-		return !s.Stateful || m.ReadOnly || m.Source == "" || strings.HasSuffix(m.Source, "/docker.sock") ||
-			(m.Type == "volume" && c.get("volumes", c.volumeKey(m), "x-shared") != nil)
+		holdsNoData := m.ReadOnly || m.Source == "" || strings.HasSuffix(m.Source, "/docker.sock")
+		return !s.Stateful || holdsNoData || (m.Type == "volume" && c.get("volumes", c.volumeKey(m), "x-shared") != nil)
 	})
 }
 
