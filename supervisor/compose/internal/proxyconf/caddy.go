@@ -62,7 +62,8 @@ func (c *Config) caddySite(d directive) {
 			c.obstacle("the site address %s", name)
 		}
 		site.Hosts = append(site.Hosts, domains([]string{a.Host})...)
-		site.TLS = site.TLS || (!plain && a.Port != 80 && (a.Host != "" || a.Port == 443) && !strings.HasPrefix(a.Host, "("))
+		impliesTLS := a.Port != 80 && (a.Host != "" || a.Port == 443)
+		site.TLS = site.TLS || (!plain && impliesTLS && !strings.HasPrefix(a.Host, "("))
 	}
 	c.caddyBlock(&site, d.block, Route{})
 	c.TLS = c.TLS || site.TLS

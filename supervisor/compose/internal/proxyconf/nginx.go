@@ -240,11 +240,12 @@ func (n *nginx) location(site *Site, loc directive, root string) {
 	}
 	to, uri := n.targets(pass)
 	plain := (len(loc.args) == 1 && strings.HasPrefix(prefix, "/")) || loc.arg(0) == "^~"
+	rewritesPath := uri != "" && uri != "/" && uri != prefix
 	switch {
 	case pass == "" && dir == "":
 	case pass == "" && plain:
 		site.Files = append(site.Files, Files{prefix, dir})
-	case pass != "" && (len(to) != 1 || !strings.HasPrefix(pass, "http://") || (uri != "" && uri != "/" && uri != prefix)):
+	case pass != "" && (len(to) != 1 || !strings.HasPrefix(pass, "http://") || rewritesPath):
 		n.obstacle("proxy_pass %s", pass)
 	case plain:
 		site.Routes = appendNew(site.Routes, Route{strings.TrimSuffix(prefix, "/"), to[0], uri == "/" && prefix != "/"})
