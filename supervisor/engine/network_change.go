@@ -93,8 +93,9 @@ func missingEntries(prefix string, want, got map[string]string) (keys []string) 
 // samePool reports whether a pool has the wanted addresses. Docker fills in the
 // subnet and the gateway if they are not set.
 func samePool(want state.Pool, got network.IPAMConfig) bool {
-	return (want.Subnet == "" || sameAddress(want.Subnet, got.Subnet)) && (want.Gateway == "" || sameAddress(want.Gateway, got.Gateway)) &&
-		sameAddress(want.Range, got.IPRange) && maps.EqualFunc(want.Aux, got.AuxAddress, sameAddress)
+	sameSubnet := want.Subnet == "" || sameAddress(want.Subnet, got.Subnet)
+	sameGateway := want.Gateway == "" || sameAddress(want.Gateway, got.Gateway)
+	return sameSubnet && sameGateway && sameAddress(want.Range, got.IPRange) && maps.EqualFunc(want.Aux, got.AuxAddress, sameAddress)
 }
 
 // sameAddress compares addresses or subnets, which Docker may rewrite in canonical form.
