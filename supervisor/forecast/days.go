@@ -78,7 +78,8 @@ func (d *Days) look(ctx context.Context) (o Outlook, err error) {
 	pooled := c.Spec.HostPool != nil && c.Spec.HostPool.Max > 0
 	for name, s := range c.Services() {
 		took := decisions[name].TimeToServe
-		if s.Autoscale == nil || c.InPreview(name) || (!pooled && took > 0 && took < autoscale.ForeseenFrom) {
+		needsNoForecast := !pooled && took > 0 && took < autoscale.ForeseenFrom
+		if s.Autoscale == nil || c.InPreview(name) || needsNoForecast {
 			continue
 		}
 		subjects = append(subjects, exchange.Subject{Kind: exchange.OfService, Name: name})
