@@ -111,8 +111,8 @@ func (t *Tape) Add(service string, r autoscale.Record) error {
 		last.whole = now
 	}
 	was := last.decision
-	if continues && (!bytes.Equal(input, last.input) || r.Decision.Changes() || r.Decision.To != was.To || r.Decision.Wanted != was.Wanted || r.Decision.Reason != was.Reason ||
-		now.Sub(last.recorded).Abs() >= recordEvery) {
+	decisionDiffers := r.Decision.To != was.To || r.Decision.Wanted != was.Wanted || r.Decision.Reason != was.Reason
+	if continues && (!bytes.Equal(input, last.input) || r.Decision.Changes() || decisionDiffers || now.Sub(last.recorded).Abs() >= recordEvery) {
 		e.Record = &r
 	}
 	if e.Record == nil {
