@@ -116,7 +116,8 @@ func ownerNetwork(c state.Cluster, s state.Service, host string) ([]state.Attach
 func guardsData(c state.Cluster, service string) bool {
 	c = c.For(service)
 	s := c.Spec.Services[service]
-	return ((s.Stateful && !s.Once()) || (s.Global && s.Update.StopFirst)) && len(c.Spec.DataOf(service)) > 0
+	singleWriter := (s.Stateful && !s.Once()) || (s.Global && s.Update.StopFirst)
+	return singleWriter && len(c.Spec.DataOf(service)) > 0
 }
 
 // idle reports whether nothing writes to a service's data, and no instance will
