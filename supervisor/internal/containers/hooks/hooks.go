@@ -28,7 +28,8 @@ func AwaitsPostStart(c state.Cluster, i state.Instance) bool {
 // AwaitsPreStop reports whether the pre_stop hooks of the definition s must run before an instance stops. A stateful
 // instance that has failed may have been replaced elsewhere, so nothing may delay its stop.
 func AwaitsPreStop(s state.Service, i state.Instance) bool {
-	return len(s.Container.PreStop) > 0 && !i.PreStopDone && i.Role != state.RoleStandby && (!s.Stateful || i.Phase != state.Failed)
+	outstanding := len(s.Container.PreStop) > 0 && !i.PreStopDone
+	return outstanding && i.Role != state.RoleStandby && (!s.Stateful || i.Phase != state.Failed)
 }
 
 // PostStartTimeout returns the time that all post_start hooks of an instance have together, or 0 if it has none.
