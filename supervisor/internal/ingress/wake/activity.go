@@ -32,7 +32,8 @@ func (u usage) after(a lbconfig.SiteActivity, now time.Time) usage {
 	if u.needed(a) {
 		next.requested = now
 	}
-	next.busy = u.used.IsZero() || a.Requests != u.Requests || a.Waiting || (u.busy && a.Open > 0)
+	stillOpen := u.busy && a.Open > 0
+	next.busy = u.used.IsZero() || a.Requests != u.Requests || a.Waiting || stillOpen
 	if next.busy || (u.busy && u.Open > 0) {
 		next.used = now
 	}
@@ -151,7 +152,8 @@ func anySiteMaySleep(c state.Cluster) bool {
 	for view := range c.Views() {
 		p, _ := c.Projects.Get(view.Scope())
 		for _, s := range view.Spec.Services {
-			if s.Ingress != nil && (s.Idle > 0 || p.Idle > 0 || (s.SidecarOf() != "" && c.MaySleep(s.Name))) {
+			hasIdleTimeout := s.Idle > 0 || p.Idle > 0
+			if s.Ingress != nil && (hasIdleTimeout || (s.SidecarOf() != "" && c.MaySleep(s.Name))) {
 				return true
 			}
 		}
