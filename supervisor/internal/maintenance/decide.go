@@ -251,7 +251,8 @@ func stopSurplus(c state.Cluster, h state.Host) (cmds []state.Command) {
 	for _, i := range c.OnHost(h.Name) {
 		s, _ := c.Service(i.Service)
 		elsewhere := slices.ContainsFunc(slices.Collect(c.Replicas(i.Service)), func(other state.Instance) bool {
-			return other.Host != h.Name && other.Phase == state.Ready && other.Unhealthy == "" && (s.Ingress == nil || other.RoutedIn(c))
+			healthy := other.Phase == state.Ready && other.Unhealthy == ""
+			return other.Host != h.Name && healthy && (s.Ingress == nil || other.RoutedIn(c))
 		})
 		if h.Draining && i.Active() && i.Role == state.RoleServing && i.Owner == "" && stays(staying, i.Service) && elsewhere {
 			cmds = append(cmds, state.Drain{ID: i.ID, Why: "its host " + h.Name + " is about to reboot"})

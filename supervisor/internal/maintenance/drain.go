@@ -190,7 +190,8 @@ func HasOnlyAddress(c state.Cluster, host string) bool {
 	a := c.Spec.PublicAddress
 	return a != nil && !slices.ContainsFunc(c.PermanentHosts(), func(h state.Host) bool {
 		listed := len(a.Hosts) == 0 || slices.Contains(a.Hosts, h.Name)
-		return h.Name != host && !h.Draining && listed && (len(a.Exec) > 0 || len(h.PublicIPs()) > 0)
+		candidate := h.Name != host && !h.Draining && listed
+		return candidate && (len(a.Exec) > 0 || len(h.PublicIPs()) > 0)
 	})
 }
 
