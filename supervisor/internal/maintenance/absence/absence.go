@@ -41,7 +41,8 @@ func IsShort(c state.Cluster, h state.Host, now time.Time) bool {
 	inRound := m.Host() == h.Name && m.Phase != "" && m.Phase != state.MaintenanceWaiting
 	// A round needs running standbys for its other hosts.
 	inTheWay := m.Phase != "" && m.Host() != h.Name
-	return inRound || MayBeDown(c, h, now) || (!h.IsLost() && !inTheWay && drainedShortlyBefore(h, now))
+	brieflyDrained := !h.IsLost() && !inTheWay && drainedShortlyBefore(h, now)
+	return inRound || MayBeDown(c, h, now) || brieflyDrained
 }
 
 // drainedShortlyBefore reports whether a host was drained, or has rebooted during its drain, within
