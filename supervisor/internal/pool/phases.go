@@ -71,7 +71,8 @@ func (t *term) advance(ctx context.Context, m state.Machine) state.Command {
 	p := t.machines[m.Name]
 	// During Create, a provider may list an attempt that it then abandons.
 	p.seen = p.seen || (!p.create.running && t.isListed(m.Name) && t.listedSince(p.create.ended))
-	if m.Created.IsZero() && (p.seen || p.create.succeeded() || errors.Is(p.create.err, ErrUnusable)) {
+	exists := p.seen || p.create.succeeded() || errors.Is(p.create.err, ErrUnusable)
+	if m.Created.IsZero() && exists {
 		return state.ConfirmMachine{Name: m.Name}
 	}
 	if m.Rehearsal && m.Phase != state.MachineDeleting {
@@ -236,7 +237,8 @@ func (t *term) delete(ctx context.Context, m state.Machine, p *progress) state.C
 	} else if p.delete.attempts >= giveUpAfter && t.isListed(m.Name) {
 		t.problem = fmt.Errorf("the provider still lists machine %s after deleting it", m.Name)
 	}
-	if p.create.running || t.awaitsListing(m, p) || (p.delete.succeeded() && !t.listedSince(p.delete.ended)) {
+	creating := p.create.running || t.awaitsListing(m, p)
+	if creating || (p.delete.succeeded() && !t.listedSince(p.delete.ended)) {
 		return nil
 	}
 	if p.delete.succeeded() && !t.isListed(m.Name) {

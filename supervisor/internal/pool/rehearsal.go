@@ -52,7 +52,9 @@ func (t *term) rehearse(ctx context.Context, m state.Machine, p *progress) state
 		cmd = t.awaitJoin(m, p)
 	}
 	exists := !m.Created.IsZero() && !t.vanished(m, p)
-	if end, over := cmd.(state.DeleteMachine); over && exists && t.mayKeep() && (end.Failed || m.NextCheck(t.c) == "") {
+	end, over := cmd.(state.DeleteMachine)
+	keepable := over && exists && t.mayKeep()
+	if keepable && (end.Failed || m.NextCheck(t.c) == "") {
 		// A host of an earlier version may have joined since the request.
 		if keep := m.KeepOr(end); t.c.CanPropose(keep) == nil {
 			return keep
@@ -87,12 +89,13 @@ func (t *term) checkHost(ctx context.Context, m state.Machine, p *progress) stat
 	next := m.NextCheck(t.c)
 	// Joining needs only outgoing connections, so it does not prove that the machine is reachable.
 	unreachable := p.probe.err != nil && (h.IsLost() || p.probe.attempts >= giveUpAfter)
+	allChecked := p.probe.succeeded() && next == ""
 	switch mayFail := !t.c.MayShareMachines(); {
 	case unreachable && mayFail:
 		return fail(fmt.Errorf("%w; check the machine's firewall", p.probe.err))
 	case h.IsLost() && next != "" && mayFail:
 		return fail(fmt.Errorf("its host was lost before the %s check; it may have crashed or lost its private network", next))
-	case h.IsLost() || p.ahead || (p.probe.succeeded() && next == ""):
+	case h.IsLost() || p.ahead || allChecked:
 		return t.watchHost(ctx, m, p)
 	case !p.probe.succeeded():
 		return nil

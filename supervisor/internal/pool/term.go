@@ -179,11 +179,15 @@ func (t *term) step(ctx context.Context, c state.Cluster) error {
 	current := t.listedSince(t.revisedAt)
 	text := t.problemText()
 	// The state may have the text with secrets redacted, so it is compared with the last report.
-	if (text != "" && text != t.reported) || (text == "" && c.Pool.ProviderError != "" && current) {
+	newProblem := text != "" && text != t.reported
+	resolved := text == "" && c.Pool.ProviderError != "" && current
+	if newProblem || resolved {
 		cmds = append(cmds, state.ReportPool{Error: text})
 	}
 	// The credentials of a removed pool may have been revoked, so the last list can fail forever.
-	if c.Spec.HostPool == nil && c.Machines.Len()+len(unknown) == 0 && (current || t.list.attempts >= giveUpAfter) {
+	removedAndEmpty := c.Spec.HostPool == nil && c.Machines.Len()+len(unknown) == 0
+	doneListing := current || t.list.attempts >= giveUpAfter
+	if removedAndEmpty && doneListing {
 		cmds = append(cmds, state.ClosePool{})
 	}
 	if t.list.due(t.now) && t.now.After(t.listDue) {
