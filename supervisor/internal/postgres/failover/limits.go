@@ -42,7 +42,9 @@ func (t turn) raiseLimits() Action {
 	}
 	needed := t.neededLimits()
 	failing := !t.up && t.instance.Phase != state.Ready && t.pair.Failures > 0
-	low := (t.up && t.instance.Active() && !t.Server.Limits.Covers(needed)) || (failing && needed != t.pair.Limits)
+	runsTooLow := t.up && t.instance.Active() && !t.Server.Limits.Covers(needed)
+	mayFailOnLimits := failing && needed != t.pair.Limits
+	low := runsTooLow || mayFailOnLimits
 	// If the instance was given these limits, its command ignores them and a restart is useless.
 	given := t.pair.Standby.Limits.Covers(needed)
 	switch stuck := failing || (t.up && t.Server.Paused); {

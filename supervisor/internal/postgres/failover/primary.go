@@ -171,7 +171,8 @@ func (t turn) syncObstacle() string {
 func (t turn) dropSlots() Action {
 	for _, s := range t.Server.Slots {
 		unusable := s.Lost && t.pair.Standby.Stage == state.StandbyAssigned
-		if ours(s.Name) && (s.Name != t.name() || t.pair.Standby.Host == "" || unusable) {
+		obsolete := s.Name != t.name() || t.pair.Standby.Host == "" || unusable
+		if ours(s.Name) && obsolete {
 			return Action{Kind: DropSlot, Name: s.Name}
 		}
 	}
@@ -231,7 +232,8 @@ func (t turn) report() Action {
 	standby, _ := t.Cluster.StandbyOf(t.Service)
 	s, _ := t.sender()
 	// A short interruption does not send reads to the primary.
-	streaming := standby.Phase == state.Ready && !t.silent() && (s.Streaming || was.Streaming)
+	responsive := standby.Phase == state.Ready && !t.silent()
+	streaming := responsive && (s.Streaming || was.Streaming)
 	lag := time.Duration(s.LagSeconds) * time.Second
 	if !streaming || s.Replayed >= t.Server.Position {
 		lag = 0
@@ -258,8 +260,13 @@ func (t turn) join() Action {
 	}
 	standby, _ := t.Cluster.StandbyOf(t.Service)
 	// A change of the limits is in the WAL from before the primary's start, and may pause the replay.
-	if s.Replayed < t.started || t.Now.Before(t.rejoin) || !t.heard.Equal(t.Now) || !s.Streaming ||
-		s.Flushed+nearly < t.Server.Position || t.delaying() || t.instance.Phase != state.Ready || standby.Phase != state.Ready {
+	if s.Replayed < t.started || t.Now.Before(t.rejoin) {
+		return Action{}
+	}
+	streamsNow := t.heard.Equal(t.Now) && s.Streaming
+	behind := s.Flushed+nearly < t.Server.Position
+	bothReady := t.instance.Phase == state.Ready && standby.Phase == state.Ready
+	if !streamsNow || behind || t.delaying() || !bothReady {
 		return Action{}
 	}
 	return t.step(state.StepJoin, "")

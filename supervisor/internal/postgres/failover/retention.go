@@ -18,7 +18,8 @@ func (t turn) dropOverflowingSlot() Action {
 	s, _ := t.slot()
 	measured := t.Server.WALSpace > 0
 	full := measured && s.Retained > t.Server.StandbyRetention(t.Server.WALSpace)
-	abandoned := !s.Active && s.Retained > 2*int64(t.Server.MaxWAL) && (!measured || !t.mayBeCatchingUp())
+	pilingUp := !s.Active && s.Retained > 2*int64(t.Server.MaxWAL)
+	abandoned := pilingUp && (!measured || !t.mayBeCatchingUp())
 	if t.needsSlot() && (full || abandoned) {
 		return Action{Kind: DropSlot, Name: s.Name}
 	}
@@ -34,7 +35,8 @@ func (t turn) needsSlot() bool {
 func (t turn) mayBeCatchingUp() bool {
 	h, _ := t.Cluster.Hosts.Get(t.pair.Standby.Host)
 	// The planner limits how long a drained or rebooting host keeps the standby.
-	return (!h.IsLost() || h.Draining || h.Reboot.InProgress()) && t.pair.Failures == 0 && t.unfit() == ""
+	upOrExcused := !h.IsLost() || h.Draining || h.Reboot.InProgress()
+	return upOrExcused && t.pair.Failures == 0 && t.unfit() == ""
 }
 
 // limitSlots maintains max_slot_wal_keep_size, which also works while the daemon is down. It leaves

@@ -114,7 +114,8 @@ func (t turn) build() Action {
 // makes a working primary write WAL every few seconds, even if its daemon is down.
 func (t turn) failOver() Action {
 	home, _ := t.Cluster.Hosts.Get(t.pair.Primary)
-	if !t.up || t.instance.Phase != state.Ready || t.pair.Switch.Phase != "" || !home.IsLost() || !t.silent() || !t.pair.CanFailOver(t.Cluster) {
+	available := t.up && t.instance.Phase == state.Ready && t.pair.Switch.Phase == ""
+	if !available || !home.IsLost() || !t.silent() || !t.pair.CanFailOver(t.Cluster) {
 		return Action{}
 	}
 	return t.step(state.StepFailOver, "")
