@@ -147,7 +147,9 @@ func (v scene) roots() map[int]Session {
 		for _, blocker := range s.Blockers {
 			visit(blocker)
 			root, found := roots[blocker]
-			if best, has := roots[pid]; found && (!has || root.PID == 0 || (best.PID != 0 && root.Transaction > best.Transaction)) {
+			best, has := roots[pid]
+			outranks := root.PID == 0 || (best.PID != 0 && root.Transaction > best.Transaction)
+			if found && (!has || outranks) {
 				roots[pid] = root
 			}
 		}
