@@ -45,7 +45,9 @@ func Tunnels(c state.Cluster) (all []tunnel.Tunnel) {
 		u.Batch = receiverBatch
 		// A stopping instance still sends its last WAL.
 		for i := range c.Replicas(a.Service) {
-			if (u.Host == "" || i.Host == u.Host) && (i.Phase == state.Ready || (u.Instance == "" && i.Container != "")) {
+			onHost := u.Host == "" || i.Host == u.Host
+			preferred := i.Phase == state.Ready || (u.Instance == "" && i.Container != "")
+			if onHost && preferred {
 				u.Host = i.Host
 				u.Instance = i.ID
 			}
@@ -85,7 +87,8 @@ func receiverFor(c state.Cluster, s state.Service, home, current string) string 
 	for _, h := range c.PermanentHosts() {
 		// The receiver runs the database's image.
 		fit := h.Name != home && !h.IsLost() && !h.Draining && h.Platform == self.Platform
-		if fit && (best == home || h.Name == current || (best == pair.Standby.Host && best != current)) {
+		preferred := best == home || h.Name == current || (best == pair.Standby.Host && best != current)
+		if fit && preferred {
 			best = h.Name
 		}
 	}
