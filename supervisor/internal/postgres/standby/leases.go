@@ -37,7 +37,9 @@ func (s *Standbys) keepLeases(ctx context.Context) {
 		if _, err := os.Stat(s.Root); c.Pairs.Len() > 0 || !errors.Is(err, fs.ErrNotExist) {
 			due = time.After(pollEvery)
 			specs, known, err := s.configureKeepers(c)
-			if all := fmt.Sprint(specs); known && err == nil && (all != synced || (len(specs) > 0 && time.Since(syncedAt) >= listEvery)) {
+			all := fmt.Sprint(specs)
+			needsSync := all != synced || (len(specs) > 0 && time.Since(syncedAt) >= listEvery)
+			if known && err == nil && needsSync {
 				if err = s.syncKeepers(ctx, specs); err == nil {
 					synced = all
 					syncedAt = time.Now()
@@ -74,7 +76,8 @@ func (s *Standbys) configureKeepers(c state.Cluster) (specs []sidecar.Spec, know
 		dir := filepath.Join(s.Root, l.Container)
 		// A keeper stays after its pair has ended, because it may not have opened the primary yet.
 		_, missing := os.Stat(dir)
-		if i.ID == "" || i.Role != state.RoleServing || l.IP == "" || (!paired && missing != nil) {
+		serves := i.ID != "" && i.Role == state.RoleServing && l.IP != ""
+		if !serves || (!paired && missing != nil) {
 			continue
 		}
 		// The instance that starts when the key is removed never has a lease.

@@ -26,7 +26,8 @@ const (
 // observe queries the server that this host has for a pair.
 func (w *worker) observe(ctx context.Context, c state.Cluster, p state.Pair) failover.Server {
 	i, runs := failover.Instance(c, p, w.Host)
-	if w.server != nil && (!runs || w.server.Container() != i.Container || (w.reserve && time.Since(w.connected) > reserveFor)) {
+	reserveExpired := w.reserve && time.Since(w.connected) > reserveFor
+	if w.server != nil && (!runs || w.server.Container() != i.Container || reserveExpired) {
 		w.disconnect()
 	}
 	if w.checkpointer != nil && (!runs || w.checkpointer.server.Container() != i.Container) {
