@@ -46,8 +46,8 @@ func defers(c state.Cluster) bool {
 	direct := func(m state.Mount) bool {
 		return m.Copy.ID != "" && mountsDirectly(good.Spec, filepath.Clean(m.Source))
 	}
-	return c.Rollout.Revision != 0 && good.Revision != 0 &&
-		(good.Spec.Inputs == nil || (len(directoriesOf(c.Spec)) > 0 && slices.ContainsFunc(bindMounts(c.Spec), direct)))
+	mayRollBack := c.Rollout.Revision != 0 && good.Revision != 0
+	return mayRollBack && (good.Spec.Inputs == nil || (len(directoriesOf(c.Spec)) > 0 && slices.ContainsFunc(bindMounts(c.Spec), direct)))
 }
 
 // Follow writes the active revision's files to the project directory, unless it already has.
@@ -122,7 +122,8 @@ func (f *follower) follow(name string) error {
 	was, known := f.last.Files[name]
 	untouched := known && disk.stamp == was.stamp
 	member := f.rootOf(directoriesOf(f.cluster.Spec), name) != ""
-	if f.last.Revision == f.next.Revision && !untouched && (known || (member && !stored)) {
+	tracked := known || (member && !stored)
+	if f.last.Revision == f.next.Revision && !untouched && tracked {
 		// This edit is based on the active revision.
 		f.next.Files[name] = was
 		return nil

@@ -293,7 +293,8 @@ func (h *Host) keepData(active state.Spec, in *state.Inputs) (warnings []string)
 	for _, f := range files {
 		old, stored := active.Inputs.File(f.Name)
 		disk := readDisk(h.path(f.Name))
-		differs := !bytes.Equal(f.Data, disk.data) && ((stored && old.ID != f.ID) || (!stored && disk.exists()))
+		wouldReplace := (stored && old.ID != f.ID) || (!stored && disk.exists())
+		differs := !bytes.Equal(f.Data, disk.data) && wouldReplace
 		if f.Writable && differs {
 			warnings = append(warnings, f.Name+" is mounted writable, so it is data and a deploy does not replace it on the hosts; mount it with :ro if it is configuration")
 		}

@@ -129,7 +129,8 @@ func endpointsOf(spec state.Spec, mentions bool) (all []endpoint) {
 		isService := own[e.host] || (!strings.ContainsAny(e.host, ".:") && !joinsOthers)
 		e.host = cmp.Or(address, e.host)
 		ip, err := netip.ParseAddr(e.host)
-		if (isMapped || !isService) && !strings.ContainsAny(e.host, "/$%{") && (err != nil || (!ip.IsLoopback() && !ip.IsUnspecified())) {
+		mayBeRemote := err != nil || (!ip.IsLoopback() && !ip.IsUnspecified())
+		if (isMapped || !isService) && !strings.ContainsAny(e.host, "/$%{") && mayBeRemote {
 			external = append(external, e)
 		}
 	}
