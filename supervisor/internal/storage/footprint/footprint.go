@@ -101,7 +101,8 @@ func (s Spare) TestHost(c state.Cluster, b state.BackupRecord, usual string, nee
 	_, physical := state.ParsePoint(b.ID)
 	for _, h := range c.PermanentHosts() {
 		_, against := service.Placement.Against(h)
-		fit := !h.IsLost() && !h.Draining && !against && b.ReadableOn(h.Name) && (!physical || c.SuitsFiles(service, usual, h.Name))
+		eligible := !h.IsLost() && !h.Draining && !against
+		fit := eligible && b.ReadableOn(h.Name) && (!physical || c.SuitsFiles(service, usual, h.Name))
 		if fit && s[h.Name] >= max(1, need) && s[h.Name] > s[host] {
 			host = h.Name
 		}
