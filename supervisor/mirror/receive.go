@@ -80,7 +80,8 @@ func (r *receiver) begin(e entry) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	keeps := exists && there.Mode().Type() == e.Mode.Type() && (e.Mode.IsDir() || (e.Mode.IsRegular() && !e.Fresh && e.Same == ""))
+	updatesInPlace := e.Mode.IsRegular() && !e.Fresh && e.Same == ""
+	keeps := exists && there.Mode().Type() == e.Mode.Type() && (e.Mode.IsDir() || updatesInPlace)
 	if exists && !keeps {
 		if err := r.dir.RemoveAll(e.Name); err != nil {
 			return err
