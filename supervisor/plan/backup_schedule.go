@@ -76,8 +76,9 @@ type backupSchedule struct {
 // run arms a changed schedule, and starts the first task that is due.
 func (s backupSchedule) run() {
 	line, armed := s.Cluster.BackupLines.Get(s.name)
-	if b := s.policy; !armed || line.Schedule != b.Schedule || line.Verify != b.Verify || line.Timezone != b.Timezone ||
-		skipsRun(b.Schedule, b.Timezone, line.Next, s.Now) || skipsRun(b.Verify, b.Timezone, line.VerifyNext, s.Now) {
+	b := s.policy
+	outdated := !armed || line.Schedule != b.Schedule || line.Verify != b.Verify || line.Timezone != b.Timezone
+	if outdated || skipsRun(b.Schedule, b.Timezone, line.Next, s.Now) || skipsRun(b.Verify, b.Timezone, line.VerifyNext, s.Now) {
 		s.arm(line)
 		line, _ = s.Cluster.BackupLines.Get(s.name)
 	}
@@ -193,7 +194,8 @@ func readyHost(c state.Cluster, service string) string {
 // configured host, or the first available permanent host by name.
 func externalHost(c state.Cluster, only string) string {
 	for h := range c.Hosts.Values() {
-		if !h.IsLost() && !c.InPool(h.Name) && (h.Name == only || (only == "" && !h.Draining)) {
+		eligible := h.Name == only || (only == "" && !h.Draining)
+		if !h.IsLost() && !c.InPool(h.Name) && eligible {
 			return h.Name
 		}
 	}
@@ -259,7 +261,8 @@ func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 	retry := s.policy.Verify != "" && line.Drill.Count > 0 && !s.Now.Before(line.Drill.Retry) &&
 		newest.Damaged == "" && newest.Began.After(time.Time{})
 	first := s.policy.Verify != "" && line.Drill.Count == 0 && ok && neverRestoreTested(s.Cluster, s.name)
-	if !ok || (!isDue && !retry && !first) {
+	wanted := isDue || retry || first
+	if !ok || !wanted {
 		s.wakeFor(line.VerifyNext, line.Drill)
 		return false
 	}
@@ -344,7 +347,8 @@ func (s backupSchedule) prune(line state.BackupLine) bool {
 		}
 		old, _ := s.Cluster.Backups.Get(state.BackupKey(s.name, e.ID))
 		host := Reader(s.Cluster, old)
-		if host == "" || (cmd.Host != "" && host != cmd.Host) || len(cmd.Backups) == maxPruned {
+		otherHost := cmd.Host != "" && host != cmd.Host
+		if host == "" || otherHost || len(cmd.Backups) == maxPruned {
 			continue
 		}
 		cmd.Host = host

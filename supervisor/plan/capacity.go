@@ -59,7 +59,8 @@ func (r *round) connected(name string, scaling bool) (count int) {
 	replicated := defined && s.Job == nil
 	for i := range r.Cluster.Of(name) {
 		// The desired count does not include these instances.
-		if i.Active() && (!replicated || i.Role == state.RoleCanary || i.Role == state.RoleJob) {
+		additional := !replicated || i.Role == state.RoleCanary || i.Role == state.RoleJob
+		if i.Active() && additional {
 			count++
 		}
 	}

@@ -61,7 +61,8 @@ func (r *round) overdue(services []string, began time.Time) string {
 	limit := progressDeadline + timeouts
 	tasks := slices.Collect(owned(r.Cluster, r.Cluster.Tasks))
 	working := slices.ContainsFunc(runningJobs(r.Cluster), func(i state.Instance) bool { return !r.Cluster.OnLostHost(i) })
-	if working || queued || (len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0) {
+	awaitsTasks := len(r.Cluster.Rollout.Backups)+len(r.Cluster.Rollout.Restores) > 0 && len(tasks) > 0
+	if working || queued || awaitsTasks {
 		limit = max(limit, workDeadline)
 	}
 	if r.Now.Before(last.Add(limit)) {

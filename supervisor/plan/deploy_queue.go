@@ -37,11 +37,14 @@ func DeployQueue(c state.Cluster) (queue []DeployTurn) {
 	}
 	slices.SortFunc(queue, func(a, b DeployTurn) int { return cmp.Compare(a.Lock.Token, b.Lock.Token) })
 	for n, turn := range queue {
-		if ro := c.Rollout; n > 0 {
+		ro := c.Rollout
+		progressing := ro.Active() && !ro.Stalled
+		hasPriority := ro.Index > turn.Lock.Token || len(ro.Restores) > 0
+		if n > 0 {
 			queue[n].Awaits = "an earlier deploy (" + queue[n-1].Lock.Owner + ")"
 		} else if p, loading := c.LoadingRollback(); loading {
 			queue[n].Awaits = fmt.Sprintf("the rollback to revision %d", p.Command.To)
-		} else if (ro.Active() && !ro.Stalled && (ro.Index > turn.Lock.Token || len(ro.Restores) > 0)) || isRestoring(c) {
+		} else if (progressing && hasPriority) || isRestoring(c) {
 			queue[n].Awaits = fmt.Sprintf("the release of revision %d", ro.Revision)
 		}
 	}

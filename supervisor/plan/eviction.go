@@ -123,9 +123,10 @@ func (r *round) reclaim(host, service string, memory int64) bool {
 		}
 		preview := r.Cluster.InPreview(i.Service)
 		leaving := !unit.Active() && unit.Phase != state.Parked
+		freesMemory := preview || (r.reclaiming[unit.Service] > 0 && !unit.Parking)
 		switch {
 		case i.Phase == state.Done:
-		case leaving && (preview || (r.reclaiming[unit.Service] > 0 && !unit.Parking)):
+		case leaving && freesMemory:
 			missing -= memoryOf(r.Cluster, i)
 		case preview:
 			if held[unit.ID] += memoryOf(r.Cluster, i); i.Owner == "" {

@@ -72,7 +72,10 @@ func (r *round) retireDuplicate(s state.Service, i state.Instance, all map[strin
 	why := "its host " + i.Host + " has another instance of the global service"
 	coming := slices.ContainsFunc(r.Cluster.EligibleHosts(s), func(host string) bool {
 		here := all[host]
-		return (len(here) == 0 && r.lacksGlobal(s, host) == "") || (len(here) > 0 && here[0].Phase != state.Ready)
+		if len(here) == 0 {
+			return r.lacksGlobal(s, host) == ""
+		}
+		return here[0].Phase != state.Ready
 	})
 	if coming && i.Phase == state.Ready && r.count(s).ready <= want {
 		r.moving[i.ID] = why

@@ -62,7 +62,8 @@ func (r *round) leaving(s state.Service) (n int) {
 		// Docker may only be restarting, and leave a container running that has yet to stop.
 		overdue := i.Phase == state.Failed && !r.Now.Before(i.PhaseAt.Add(s.GracePeriod()))
 		down := !r.free.hasEngine(i.Host) && (overdue || i.Container == "")
-		if (i.Phase == state.Draining || i.Phase == state.Failed) && !down && !r.Cluster.OnLostHost(i) {
+		stopping := i.Phase == state.Draining || i.Phase == state.Failed
+		if stopping && !down && !r.Cluster.OnLostHost(i) {
 			n++
 		}
 	}
@@ -114,7 +115,8 @@ func awaitsStart(c state.Cluster, s state.Service) string {
 			word = "is not ready"
 		}
 		for i := range c.Replicas(d.Service) {
-			up = up || i.Phase == state.Ready || (!d.Healthy && i.Phase == state.Starting && !hooks.AwaitsPostStart(c, i))
+			startSuffices := !d.Healthy && i.Phase == state.Starting
+			up = up || i.Phase == state.Ready || (startSuffices && !hooks.AwaitsPostStart(c, i))
 		}
 		if why := stopped(c, d.Service); !up && why != "" {
 			return "waiting for " + d.Service + ": " + why

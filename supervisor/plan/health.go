@@ -111,7 +111,9 @@ func newInRelease(c state.Cluster, s state.Service, i state.Instance) bool {
 // suspect records when a health check starts and stops being suspect.
 func (r *round) suspect(finding state.Suspect) {
 	was, suspected := r.Cluster.Suspicions.Get(finding.Service)
-	if (!suspected && finding.Why != "") || (suspected && finding.Why == "" && r.disproved(was)) {
+	raised := !suspected && finding.Why != ""
+	cleared := suspected && finding.Why == "" && r.disproved(was)
+	if raised || cleared {
 		r.do(finding, "the health check seems wrong")
 	}
 }
@@ -131,7 +133,8 @@ func (r *round) disproved(s state.Suspicion) bool {
 		}
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Service)
-	return s.Instance != "" || scale.Wanted() == 0 || (healthy > 0 && healthy >= unhealthy)
+	mostlyHealthy := healthy > 0 && healthy >= unhealthy
+	return s.Instance != "" || scale.Wanted() == 0 || mostlyHealthy
 }
 
 // unhealthyReplaceReason returns the reason an unhealthy instance should be replaced start-first,

@@ -137,13 +137,18 @@ func scheduleJob(d *draft, s state.Service) {
 	}
 }
 
+// isDueAgain reports whether a job or a worker needs another run.
+func isDueAgain(c state.Cluster, s state.Service, run state.JobRun) bool {
+	return run.State == "" || (s.Worker() && !c.Completed(s.Name))
+}
+
 // clearJob removes the containers of earlier runs once a job is due again. The last run is kept
 // for its log, and a run in progress finishes.
 func clearJob(d *draft, s state.Service, run state.JobRun) {
 	for i := range d.Cluster.Of(s.Name) {
 		h, _ := d.Cluster.Hosts.Get(i.Host)
 		switch {
-		case i.Phase == state.Done && (run.State == "" || (s.Worker() && !d.Cluster.Completed(s.Name)) || h.Draining):
+		case i.Phase == state.Done && (isDueAgain(d.Cluster, s, run) || h.Draining):
 			d.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
 		case !i.Active() || mustFinishRunning(d.Cluster, i):
 		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !isStartable(d.Cluster, i):

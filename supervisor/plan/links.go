@@ -60,7 +60,8 @@ func Links(c state.Cluster) map[string][]Link {
 			shared := spread && at.ready[host] && !leaves(c, name, host)
 			// If the service is about to leave this host, its name must keep
 			// resolving.
-			if (!leaves(c, name, host) && ((at.ready[host] && !shared) || !at.elsewhere(host))) || !here.uses(c, name, networks) {
+			resolvesLocally := !leaves(c, name, host) && ((at.ready[host] && !shared) || !at.elsewhere(host))
+			if resolvesLocally || !here.uses(c, name, networks) {
 				continue
 			}
 			behind := slices.DeleteFunc(slices.Clone(at.best), func(i state.Instance) bool { return i.Host == host })

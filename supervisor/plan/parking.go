@@ -12,10 +12,14 @@ import (
 // Adopted containers are never parked, so that they can be returned unchanged.
 // Neither is an instance with a job, which needs the stop signal and its grace period to finish.
 func (r *round) mayPark(s state.Service, i state.Instance) bool {
-	return s.Parking != nil && !r.held(s) && (s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares) &&
-		!s.Stateful && i.Phase == state.Ready && r.Work[i.ID].Jobs == 0 &&
-		!i.IsAdopted() && i.Unhealthy == "" && i.Avoided == "" &&
-		r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
+	if s.Parking == nil || r.held(s) {
+		return false
+	}
+	wantsParked := s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares
+	idle := i.Phase == state.Ready && r.Work[i.ID].Jobs == 0
+	healthy := i.Unhealthy == "" && i.Avoided == ""
+	parkable := !s.Stateful && idle && !i.IsAdopted() && healthy
+	return wantsParked && parkable && r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
 }
 
 // unpark resumes one parked instance and reports whether there was an eligible
@@ -155,8 +159,9 @@ func (r *round) steadyForSpares(s state.Service, scale state.Scale) bool {
 		r.wake(f.Retry)
 		return false
 	}
-	return scale.Wanted() > 0 && n.ready >= scale.Wanted() && n.active == n.ready && n.outdated == 0 &&
-		!r.Cluster.Updating(s.Name) && !r.Cluster.Canary.Of(s.Name) && adoptionUndecided(r.Cluster, s) == ""
+	enoughReady := scale.Wanted() > 0 && n.ready >= scale.Wanted()
+	allSettled := n.active == n.ready && n.outdated == 0
+	return enoughReady && allSettled && !r.Cluster.Updating(s.Name) && !r.Cluster.Canary.Of(s.Name) && adoptionUndecided(r.Cluster, s) == ""
 }
 
 // startSpares places n spares, capacity permitting.
@@ -201,7 +206,8 @@ func (r *round) evictParkedOn(s state.Service, hosts ...string) (host string) {
 		roomy := *r.free[name]
 		roomy.Memory = need
 		roomy.shares = shares{}
-		if held >= need && roomy.lacks(s, r.requiredHost(s)) == "" && (best == "" || n < least) {
+		fewest := best == "" || n < least
+		if held >= need && roomy.lacks(s, r.requiredHost(s)) == "" && fewest {
 			best = name
 			least = n
 		}

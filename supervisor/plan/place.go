@@ -72,7 +72,8 @@ const (
 )
 
 func (u HostUse) full() bool {
-	return u.Instances >= ofInstances && (u.CPU >= fullCPU || (u.CPU >= nearlyFullCPU && u.Waiting >= mostWait))
+	contended := u.CPU >= nearlyFullCPU && u.Waiting >= mostWait
+	return u.Instances >= ofInstances && (u.CPU >= fullCPU || contended)
 }
 
 // Need returns the resources that one instance of a service reserves: its

@@ -131,7 +131,8 @@ func (r *round) addPoolWork() {
 		// Missing replicas are part of the demand already.
 		s := r.blocked[name]
 		need, isWorkload := in.History.Last().Services[name]
-		if !s.Global && !c.InPreview(name) && (!isWorkload || (in.rooms.count(name) >= need.Count && r.replacesOrAdds(s))) {
+		mayNeedPool := !s.Global && !c.InPreview(name)
+		if mayNeedPool && (!isWorkload || (in.rooms.count(name) >= need.Count && r.replacesOrAdds(s))) {
 			in.waiting = append(in.waiting, s)
 		}
 	}

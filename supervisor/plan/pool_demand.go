@@ -87,8 +87,8 @@ func (r *round) addWorkloads(project string, d pool.Demand, meter *cpuMeter) {
 }
 
 func isWorkload(c state.Cluster, s state.Service) bool {
-	return !s.Global && !s.Once() && s.SidecarOf() == "" && !c.InPreview(s.Name) && !c.NeedsPermanentHost(s) &&
-		hostDependency(c, s) == ""
+	replicated := !s.Global && !s.Once() && s.SidecarOf() == ""
+	return replicated && !c.InPreview(s.Name) && !c.NeedsPermanentHost(s) && hostDependency(c, s) == ""
 }
 
 // cpuMeter divides the measured CPU of the hosts between the workloads and the load that cannot move.

@@ -73,7 +73,9 @@ func poolRule(c state.Cluster, platform string) func(state.Service) poolObstacle
 		// An image that is in no registry was built for the permanent hosts.
 		pin := s.Pin()
 		wanted := s.Container.Settings.Platform
-		if !native && !strings.HasPrefix(wanted, platform) && (wanted != "" || (pin.Image != "" && pin.Digest == "")) {
+		localImage := pin.Image != "" && pin.Digest == ""
+		platformBound := wanted != "" || localImage
+		if !native && !strings.HasPrefix(wanted, platform) && platformBound {
 			return poolObstacle{why: "runs " + platform + ", which the image is not built for"}
 		}
 		if what := dependencies[key]; what != "" {
@@ -154,7 +156,8 @@ func (r *Room) anchors(s *state.Service, alone bool) bool {
 	if r == nil || r.cores == nil || r.inPool() {
 		return false
 	}
-	return prefersPermanent(*s) || (alone && (s.Update.StopFirst || s.Container.PerHost() > 0))
+	lastMustStay := alone && (s.Update.StopFirst || s.Container.PerHost() > 0)
+	return prefersPermanent(*s) || lastMustStay
 }
 
 // poolOrder returns the order of the hosts for a new instance, in which all are equal without a host

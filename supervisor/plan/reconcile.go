@@ -146,8 +146,9 @@ func (r *round) count(s state.Service) count {
 // of its service shares, and a host that is draining, is no longer eligible or
 // has too many instances. A stateful instance stays with its data.
 func (r *round) unwanted(s state.Service, i state.Instance) string {
+	mayStay := settled(i) || i.Revision == s.Hash
 	switch {
-	case r.held(s) && (settled(i) || i.Revision == s.Hash || (i.Phase == state.Starting && worksOnData(r.Cluster, i))):
+	case r.held(s) && (mayStay || (i.Phase == state.Starting && worksOnData(r.Cluster, i))):
 		// The update may not replace the instance, but the reasons below still apply.
 	case i.Revision == state.RevisionAdopted && openJobOf(r.Cluster, s) != "":
 		// The job must complete first.
@@ -229,7 +230,11 @@ func onlyLocal(c state.Cluster, h state.Host, i state.Instance) bool {
 func (r *round) retireOutdated(s state.Service) {
 	for i := range r.Cluster.Replicas(s.Name) {
 		why := r.unwanted(s, i)
-		if why == "" || !i.Active() || (settled(i) && !s.Stateful) || standsIn(r.Cluster, s, i) {
+		if why == "" || !i.Active() {
+			continue
+		}
+		needsReplacement := settled(i) && !s.Stateful
+		if needsReplacement || standsIn(r.Cluster, s, i) {
 			continue
 		}
 		unfit, displaces := r.replaceable(s, i)

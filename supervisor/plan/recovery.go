@@ -90,7 +90,8 @@ func canRecover(c state.Cluster, s state.Service, source state.Host, o TaskOrder
 	for _, b := range usable {
 		_, point := state.ParsePoint(b.ID)
 		from := cmp.Or(source.Name, b.Host)
-		if !o.Empty && (point || state.IsStorageEngine(b.Engine)) && !c.SuitsFiles(s, from, o.To) {
+		restoresFiles := !o.Empty && (point || state.IsStorageEngine(b.Engine))
+		if restoresFiles && !c.SuitsFiles(s, from, o.To) {
 			return otherPlatform(s.Name, from, o.To)
 		}
 	}

@@ -195,7 +195,9 @@ func (r *round) keepsWaiting(host string) bool {
 		}
 		gone := slices.Clone(leaving)
 		for i := range r.Cluster.Replicas(name) {
-			if (s.Stateful || s.Update.StopFirst) && i.Host == host && i.Active() && superseded(s, i) {
+			stopsFirst := s.Stateful || s.Update.StopFirst
+			activeHere := i.Host == host && i.Active()
+			if stopsFirst && activeHere && superseded(s, i) {
 				gone = append(gone, i)
 				break
 			}

@@ -191,7 +191,8 @@ func (j releaseJudge) undisturbedSince(t releaseTrial) (since time.Time) {
 	}
 	for name, s := range j.cluster.Spec.Services {
 		suspect := slices.ContainsFunc(t.suspects, func(s state.Service) bool { return s.Name == name })
-		used[name] = (used[name] || s.Database != nil) && !suspect && !s.Once() && !j.cluster.Completed(name)
+		mayBeUsed := used[name] || s.Database != nil
+		used[name] = mayBeUsed && !suspect && !s.Once() && !j.cluster.Completed(name)
 		if scale, _ := j.cluster.Scales.Get(name); used[name] && scale.Wanted() > 0 && j.cluster.Working(name) == 0 {
 			return j.now.Add(time.Second)
 		}

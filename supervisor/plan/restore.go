@@ -29,7 +29,8 @@ func RestoredWith(c state.Cluster, service string) (others []string) {
 // effect. It returns nil unless the task has replaced live data.
 func RestoredBy(c state.Cluster, r state.TaskResult) (services []string) {
 	into, other := strings.CutPrefix(r.To, "service:")
-	if r.Kind != state.TaskRestore || r.Error != "" || (r.To != "" && !other) {
+	notLive := r.To != "" && !other
+	if r.Kind != state.TaskRestore || r.Error != "" || notLive {
 		return nil
 	}
 	if !other {

@@ -98,7 +98,9 @@ func laterCandidates(c state.Cluster, own state.BackupRecord) (found []state.Bac
 // precedesDeploy reports whether a backup was taken for a deploy, and not for an attempt that is known to be abandoned.
 func precedesDeploy(c state.Cluster, b state.BackupRecord) bool {
 	replaced, _ := c.Releases.Get(state.ReleaseKey(b.Before - 1))
-	return b.Before != 0 && b.Before <= c.Spec.Revision && (replaced.Backups == nil || replaced.Backups[b.Service] == b.ID)
+	deployed := b.Before != 0 && b.Before <= c.Spec.Revision
+	mayBeFinal := replaced.Backups == nil || replaced.Backups[b.Service] == b.ID
+	return deployed && mayBeFinal
 }
 
 // refuseToGuess lists the choices with what each discards.

@@ -112,7 +112,9 @@ func backupsBefore(c state.Cluster, revision uint64, committed time.Time) map[st
 		if !c.Owns(b.Service) {
 			continue
 		}
-		if old, seen := newest[b.Service]; b.Before == revision && b.Damaged == "" && (!seen || state.CompareBackups(b, old) >= 0) {
+		old, seen := newest[b.Service]
+		usable := b.Before == revision && b.Damaged == ""
+		if usable && (!seen || state.CompareBackups(b, old) >= 0) {
 			newest[b.Service], longest = b, max(longest, b.Ended.Sub(b.Began))
 		}
 	}

@@ -11,7 +11,8 @@ import (
 
 // stopOutdated frees capacity for an update's next instance by stopping instances that the update replaces anyway.
 func (r *round) stopOutdated(s state.Service) bool {
-	if s.Hash != r.Cluster.Spec.Services[s.Name].Hash || !r.mayReplace(s) || (s.Stateful && !s.Once()) {
+	writesData := s.Stateful && !s.Once()
+	if s.Hash != r.Cluster.Spec.Services[s.Name].Hash || !r.mayReplace(s) || writesData {
 		return r.makingRoom[s.Name]
 	}
 	host := r.roomComing(s)
@@ -62,7 +63,8 @@ func (r *round) roomComing(s state.Service) string {
 // isLeaving reports whether an instance is about to free its memory. A parked instance retains it, and a
 // job may take hours.
 func isLeaving(i state.Instance) bool {
-	return (i.Phase == state.Draining || i.Phase == state.Failed) && !i.Parking && !i.AfterJobs
+	stopping := i.Phase == state.Draining || i.Phase == state.Failed
+	return stopping && !i.Parking && !i.AfterJobs
 }
 
 // candidateHosts returns the hosts that the next instance of a service may go to, given room.
@@ -201,8 +203,10 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 	}
 	// Unlike a permanent host, a machine is drained without an operator who accepts the loss of an instance.
 	waits := r.Cluster.InPool(i.Host) && !s.Global && r.free.hasEngine(i.Host)
-	if (i.Revision == s.Hash && !waits) || i.IsAdopted() || r.Cluster.Rollout.Back || (host != "" && !s.Global) ||
-		r.fitsWithout(s, i.Host, []state.Instance{i}) {
+	unchanged := i.Revision == s.Hash && !waits
+	hasHost := host != "" && !s.Global
+	exempt := unchanged || i.IsAdopted() || r.Cluster.Rollout.Back
+	if exempt || hasHost || r.fitsWithout(s, i.Host, []state.Instance{i}) {
 		return "", false
 	}
 	if h, _ := r.Cluster.Hosts.Get(i.Host); s.Global && !s.Eligible(h) {
@@ -244,10 +248,11 @@ func firstPlacements(c state.Cluster, next state.Spec, displace bool) (r *round,
 		s := next.Services[name]
 		old := c.Spec.Services[name]
 		scale, known := c.Scales.Get(name)
+		needsNoExtraRoom := s.Stateful || s.Update.StopFirst || s.SidecarOf() != ""
 		switch {
 		case s.Hash == old.Hash, known && scale.Wanted() == 0 && !scale.Asleep, !known && s.Replicas == 0:
 			continue
-		case known && (s.Stateful || s.Update.StopFirst || s.SidecarOf() != "" || growInPlace(c, next, name)):
+		case known && (needsNoExtraRoom || growInPlace(c, next, name)):
 			continue
 		case known && r.hasStatefulSidecar(s):
 			continue

@@ -237,10 +237,13 @@ func (r *round) retire() {
 	release, _ := r.Cluster.Releases.Get(state.ReleaseKey(r.Cluster.Spec.Revision))
 	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		s, wanted := r.Cluster.Spec.Services[i.Service]
-		if wanted && s.Job == nil && i.Role == state.RoleJob && (i.Active() || i.Phase == state.Done) && !mustFinishRunning(r.Cluster, i) {
+		formerJob := wanted && s.Job == nil && i.Role == state.RoleJob
+		present := i.Active() || i.Phase == state.Done
+		if formerJob && present && !mustFinishRunning(r.Cluster, i) {
 			r.do(state.Drain{ID: i.ID, Why: i.Service + " is no longer a job"}, "an earlier run")
 		}
-		if wanted || (!i.Active() && i.Phase != state.Done && i.Phase != state.Parked) {
+		departing := !i.Active() && i.Phase != state.Done && i.Phase != state.Parked
+		if wanted || departing {
 			continue
 		}
 		if i.Phase == state.Ready && i.Role == state.RoleServing && i.Unhealthy == "" && kept[i.Service] < r.keep[i.Service] {
@@ -249,7 +252,9 @@ func (r *round) retire() {
 		}
 		// The removal of a project waits for no job, and for no work on data that it deletes.
 		p := currentProject(r.Cluster)
-		busy := (r.mustFinishStarting(i) && !p.Removal.Volumes) || (mustFinishRunning(r.Cluster, i) && !p.Removed())
+		finishesStart := r.mustFinishStarting(i) && !p.Removal.Volumes
+		finishesRun := mustFinishRunning(r.Cluster, i) && !p.Removed()
+		busy := finishesStart || finishesRun
 		if busy || (i.Phase == state.Ready && r.awaitsDependents(i.Service, release.At)) {
 			continue
 		}

@@ -31,7 +31,8 @@ func handovers(c state.Cluster) map[string]int {
 // blocksSuccessor reports whether a service must stop, or be updated, before its
 // successor can start.
 func blocksSuccessor(c state.Cluster, old, next state.Service) bool {
-	if next.Update.StopFirst || (old.Alone() && next.Alone()) || slices.Contains(dependencies(c.Spec, next.Name), old.Name) {
+	cannotOverlap := next.Update.StopFirst || (old.Alone() && next.Alone())
+	if cannotOverlap || slices.Contains(dependencies(c.Spec, next.Name), old.Name) {
 		return true
 	}
 	// A stateful service does not start while a removed service uses its storage.

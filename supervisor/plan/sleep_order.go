@@ -13,7 +13,8 @@ import (
 // storesData reports whether other services may store their data in a service.
 func storesData(s state.Service) bool {
 	known := s.Database != nil || isDataStore(cmp.Or(s.Container.Named, s.Container.Image))
-	return !s.Once() && (known || (s.Stateful && s.Ingress == nil))
+	likelyStore := s.Stateful && s.Ingress == nil
+	return !s.Once() && (known || likelyStore)
 }
 
 // assumedDependencies returns the data stores that a service may use without depends_on. To avoid

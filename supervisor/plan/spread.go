@@ -125,7 +125,9 @@ func (r *round) recycle(s state.Service, want int) {
 		if i.PlacedAt.After(newest) {
 			newest = i.PlacedAt
 		}
-		if l := leaks[i.ID]; i.Phase == state.Ready && (l.Use > worst.Use || (l.Use == worst.Use && l.ID < worst.ID)) {
+		l := leaks[i.ID]
+		worse := l.Use > worst.Use || (l.Use == worst.Use && l.ID < worst.ID)
+		if i.Phase == state.Ready && worse {
 			worst = l
 		}
 	}

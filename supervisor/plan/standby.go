@@ -49,7 +49,8 @@ func (r *round) awaitsStandby(s state.Service) bool {
 	r.runStandby(s, true)
 	p, _ = r.Cluster.Pairs.Get(s.Name)
 	i, exists := r.Cluster.StandbyOf(s.Name)
-	ready := i.Phase == state.Ready && p.Standby.Streaming && (p.CanFailOver(r.Cluster) || !r.Cluster.SurvivesHostLoss())
+	streaming := i.Phase == state.Ready && p.Standby.Streaming
+	ready := streaming && (p.CanFailOver(r.Cluster) || !r.Cluster.SurvivesHostLoss())
 	until := i.PhaseAt.Add(standbyPatience)
 	if !exists || ready || !r.Now.Before(until) {
 		return false
@@ -173,7 +174,9 @@ func (r *round) standbyReplaceReason(s state.Service, p state.Pair) string {
 	converted := p.Standby.Since.Add(standbyGrace)
 	primary, _ := r.Cluster.Hosts.Get(p.Primary)
 	// A primary can leave an operator's drain only through a standby that runs.
-	awaited := (h.IsLost() || h.Draining) && absence.IsShort(r.Cluster, h, r.Now) && (!primary.Draining || primary.AutoResume)
+	away := h.IsLost() || h.Draining
+	primaryCanWait := !primary.Draining || primary.AutoResume
+	awaited := away && absence.IsShort(r.Cluster, h, r.Now) && primaryCanWait
 	switch until := h.Lost.Add(standbyGrace); {
 	case !known, awaited:
 	case h.IsLost() && r.Now.Before(until):

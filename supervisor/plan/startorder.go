@@ -35,7 +35,8 @@ func (r *round) awaitsDependencies(s state.Service) string {
 	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), undeclaredDatabases(r.Cluster, r.Now, s)...) {
 		d := r.Cluster.Spec.Services[name]
 		// The update of a database would cut a job's connection, even if it starts first.
-		seamless := !d.Stateful && !d.Update.StopFirst && (!s.Once() || d.Database == nil)
+		startsFirst := !d.Stateful && !d.Update.StopFirst
+		seamless := startsFirst && (!s.Once() || d.Database == nil)
 		if (urgent && seamless) || (undoes && r.waits[name] != "") {
 			continue
 		}

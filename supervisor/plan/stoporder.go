@@ -29,8 +29,9 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 	}
 	for i := range owned(r.Cluster, r.Cluster.Instances) {
 		_, defined := r.Cluster.Spec.Services[i.Service]
-		leaving := i.Phase == state.Draining || (i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "")) ||
-			(i.Phase == state.Parked && (!defined || stopped(r.Cluster, i.Service) != ""))
+		activeUnwanted := i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "")
+		parkedUnwanted := i.Phase == state.Parked && (!defined || stopped(r.Cluster, i.Service) != "")
+		leaving := i.Phase == state.Draining || activeUnwanted || parkedUnwanted
 		if leaving && !r.Cluster.OnLostHost(i) && depends.On(r.Cluster, i, service) {
 			r.wake(until)
 			return true
@@ -101,7 +102,9 @@ func (r *round) leavesSince(i state.Instance) (since time.Time, leaves bool) {
 	}
 	s, defined := r.Cluster.Spec.Services[i.Service]
 	_, failing := r.Cluster.Failures.Get(i.Service)
-	if !defined || failing || i.Phase != state.Ready || i.Role != state.RoleServing || s.HasHome() || r.unwanted(s, i) == "" {
+	serving := i.Phase == state.Ready && i.Role == state.RoleServing
+	movable := defined && !failing && serving && !s.HasHome()
+	if !movable || r.unwanted(s, i) == "" {
 		return since, false
 	}
 	if scale, _ := r.Cluster.Scales.Get(s.Name); r.count(s).active > scale.Wanted() {
