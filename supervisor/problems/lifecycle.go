@@ -43,7 +43,8 @@ func (v View) job(name string) (all []Problem) {
 // missedRun returns a problem if the next run of a scheduled job is overdue.
 func (v View) missedRun(name string, run state.JobRun, running bool) (Problem, bool) {
 	late := v.Now.Sub(run.Next)
-	if !v.definition(name).Scheduled() || run.Next.IsZero() || late <= 0 || (run.State != "" && late < scheduleSlack) {
+	withinSlack := run.State != "" && late < scheduleSlack
+	if !v.definition(name).Scheduled() || run.Next.IsZero() || late <= 0 || withinSlack {
 		return Problem{}, false
 	}
 	p := Problem{

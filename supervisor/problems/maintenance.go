@@ -65,7 +65,8 @@ func excusePlannedReboots(v View, all []Problem) {
 		planned := absence.IsShort(c, h, v.Now)
 		for n, p := range all {
 			pair, _ := c.Pairs.Get(p.Service)
-			if p.Key == StandbyNotReady && pair.Standby.Host == h.Name && !pair.PromotionFailed(c) && (down || c.Maintenance.Holds(h.Name)) {
+			ofItsStandby := p.Key == StandbyNotReady && pair.Standby.Host == h.Name
+			if ofItsStandby && !pair.PromotionFailed(c) && (down || c.Maintenance.Holds(h.Name)) {
 				// The standby has been stopped since the drain. The round and the reboot have their own limits.
 				all[n].minDuration = 24 * time.Hour
 			}

@@ -132,7 +132,8 @@ func (v View) delayPoolAlerts(all []Problem) {
 	for n, p := range all {
 		host, ofHost := about.Host.Name(p.Subject)
 		shortage := p.Key == HostFull || (p.Key == ServiceIncomplete && v.Pending[p.Service] != "" && v.failingSince(p.Service).IsZero())
-		if (adding && shortage) || (ofHost && settling[host] && p.Key != HostLost) {
+		ofNewHost := ofHost && settling[host] && p.Key != HostLost
+		if (adding && shortage) || ofNewHost {
 			all[n].minDuration = max(p.minDuration, firstStart)
 		}
 	}
