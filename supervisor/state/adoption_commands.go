@@ -96,6 +96,7 @@ func (ch *change) adoptable(a Adoptee) error {
 	}
 	h, err := ch.permanentHost(a.Host)
 	_, vacated := Vacated(ch.Cluster, a.Service)
+	hasData := s.Stateful || len(s.MountedFiles) > 0
 	switch home, has := ch.Homes.Get(a.Service); {
 	case err != nil:
 		return err
@@ -107,7 +108,7 @@ func (ch *change) adoptable(a Adoptee) error {
 		return refuse("a container requires an ID and a name")
 	case h.IsLost():
 		return refuse("host %s is lost", h.Name)
-	case (s.Stateful || len(s.MountedFiles) > 0) && has && home.Host != h.Name:
+	case hasData && has && home.Host != h.Name:
 		return refuse("the data of %s is on %s", a.Service, home.Host)
 	}
 	for i := range ch.Instances.Values() {

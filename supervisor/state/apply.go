@@ -235,13 +235,14 @@ func (cmd SetSpec) apply(ch *change) error {
 func (ch *change) updateScale(old, s Service) {
 	scale, known := ch.Scales.Get(s.Name)
 	scale.Service = s.Name
+	hadFixedCount := old.Autoscale == nil && scale.Hold == nil
 	switch {
 	case s.Global:
 		scale.Desired = len(ch.EligibleHosts(s))
 		scale.Hold = nil
 	case s.Autoscale == nil && scale.Hold == nil:
 		scale.Desired = s.Replicas
-	case s.Autoscale != nil && (!known || (old.Autoscale == nil && scale.Hold == nil)):
+	case s.Autoscale != nil && (!known || hadFixedCount):
 		scale.Desired = min(max(s.Replicas, s.Autoscale.Min), s.Autoscale.Max)
 	}
 	if s.Stateful {

@@ -287,7 +287,8 @@ func (a Archive) Starts(at, now time.Time) (Chain, []BaseBackup) {
 			until, ok := h.Reach(b)
 			_, cut := h.GapAfter(b)
 			awaited := h.Open() && !cut && !at.After(now)
-			if ok && (at.IsZero() || (!at.Before(b.Ended) && (at.Before(until) || awaited))) {
+			covers := !at.Before(b.Ended) && (at.Before(until) || awaited)
+			if ok && (at.IsZero() || covers) {
 				bases = append(bases, b)
 			}
 		}

@@ -90,7 +90,9 @@ func (c Cluster) Unprotected(service string) []string { return c.coverageOf(serv
 func (v coverage) unprotected() (places []string) {
 	def := v.Services[v.service]
 	dumps := def.Backup.OfDatabase()
-	if (dumps && !def.Backup.SwapsStorage()) || (!def.Stateful && !def.OneHost) {
+	onlyDumped := dumps && !def.Backup.SwapsStorage()
+	stateless := !def.Stateful && !def.OneHost
+	if onlyDumped || stateless {
 		return nil
 	}
 	for _, m := range v.lastingData(v.service) {

@@ -89,7 +89,8 @@ func (c Cluster) outlivingBackups(service string) map[string]bool {
 			continue
 		}
 		period := b.originalBegan().Truncate(preDeployPeriod).Unix()
-		matters := b.Data == nil || (b.Data.BeforeFailure && !b.Data.AfterFailure) || !covered[period]
+		precedesFailures := b.Data != nil && b.Data.BeforeFailure && !b.Data.AfterFailure
+		matters := b.Data == nil || precedesFailures || !covered[period]
 		covered[period] = true
 		if _, retained := c.Releases.Get(ReleaseKey(b.Before - 1)); matters && !retained {
 			ids[b.ID] = true

@@ -145,7 +145,9 @@ func (c Cluster) newerThan(end BackupRecord, all []BackupRecord) (newer int) {
 	recorded := h.Follows != 0 && end.Began.Equal(h.Head().Until)
 	for n, r := range all {
 		at := r.originalBegan()
-		later := (r.Redated() && r.Began.After(end.Began)) || (at.After(end.Began) && at.Sub(c.Time) <= MaxSkew)
+		laterRedated := r.Redated() && r.Began.After(end.Began)
+		laterOriginally := at.After(end.Began) && at.Sub(c.Time) <= MaxSkew
+		later := laterRedated || laterOriginally
 		if recorded {
 			later = BackupIndex(r.ID) > h.Follows
 		}

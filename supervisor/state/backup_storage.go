@@ -72,7 +72,8 @@ func (s Spec) backsUpStorage() bool {
 // Contains reports whether m is the same volume or directory as inner, or a parent
 // directory of it.
 func (m Mount) Contains(inner Mount) bool {
-	return sameSource(m, inner) || (m.Type == "bind" && inner.Type == "bind" && within(inner.Source, m.Source))
+	bothBinds := m.Type == "bind" && inner.Type == "bind"
+	return sameSource(m, inner) || (bothBinds && within(inner.Source, m.Source))
 }
 
 // BackedUpStorage returns the mounts that a service's backups restore, in the order of

@@ -108,11 +108,14 @@ func (c Cluster) CanaryServices(next Spec) (serving, held []string) {
 	for _, name := range slices.Sorted(maps.Keys(next.Services)) {
 		s := next.Services[name]
 		old := c.Spec.Services[name]
+		staysSite := old.Ingress != nil && s.Ingress != nil
+		stateless := !s.Stateful && !old.Stateful
+		replicated := !s.Global && !old.Global
 		switch {
 		case s.Hash == old.Hash:
 		case c.canaryLacksSidecar(next, name):
 			held = append(held, name)
-		case old.Ingress != nil && s.Ingress != nil && !s.Stateful && !old.Stateful && !s.Global && !old.Global:
+		case staysSite && stateless && replicated:
 			serving = append(serving, name)
 		default:
 			held = append(held, name)

@@ -308,7 +308,8 @@ func (cmd KeepCertificate) apply(ch *change) error {
 	}
 	c := cmd.Certificate
 	old, renewed := ch.Certificates.Get(c.Name)
-	if (renewed && old.Fingerprint == c.Fingerprint) || (cmd.Fence != nil && ch.orderDropped(c.Name)) {
+	unchanged := renewed && old.Fingerprint == c.Fingerprint
+	if unchanged || (cmd.Fence != nil && ch.orderDropped(c.Name)) {
 		return nil
 	}
 	c.Since = ch.now

@@ -188,9 +188,9 @@ func (s Spec) format() int {
 }
 
 func (s Service) needsOperationsFormat() bool {
-	return s.Job != nil || s.OneHost || s.Container.needsOperationsFormat() ||
-		(s.Ingress != nil && s.Ingress.IsNew()) ||
-		(s.Autoscale != nil && s.Autoscale.OfService())
+	newIngress := s.Ingress != nil && s.Ingress.IsNew()
+	scalesOnService := s.Autoscale != nil && s.Autoscale.OfService()
+	return s.Job != nil || s.OneHost || s.Container.needsOperationsFormat() || newIngress || scalesOnService
 }
 
 func (c Container) needsOperationsFormat() bool {

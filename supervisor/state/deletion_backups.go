@@ -136,7 +136,9 @@ func (c Cluster) rollbackBackups(service string) map[uint64]string {
 			continue
 		}
 		replaced, retained := c.Releases.Get(ReleaseKey(b.Before - 1))
-		if (retained || b.Before-1 == c.Spec.Revision) && (replaced.Backups == nil || replaced.Backups[service] == b.ID) {
+		followsRetained := retained || b.Before-1 == c.Spec.Revision
+		mayBeFinal := replaced.Backups == nil || replaced.Backups[service] == b.ID
+		if followsRetained && mayBeFinal {
 			ids[b.Before] = b.ID
 		}
 	}

@@ -70,7 +70,8 @@ func (c Cluster) coveredDomain(spec Spec) string {
 		for _, host := range spec.Services[service].Ingress.Hosts {
 			suffix, wildcard := strings.CutPrefix(strings.ToLower(host), "*")
 			for d := range c.Domains.Values() {
-				if d.Served() && (d.Name == suffix || (wildcard && strings.HasSuffix(d.Name, suffix))) {
+				matches := d.Name == suffix || (wildcard && strings.HasSuffix(d.Name, suffix))
+				if d.Served() && matches {
 					return host
 				}
 			}
@@ -235,7 +236,8 @@ func (cmd OrderDomain) name() string {
 
 func (cmd OrderDomain) apply(ch *change) (err error) {
 	d, known := ch.Domains.Get(cmd.name())
-	if !known || (!d.Left.IsZero() && (cmd.Begin != nil || cmd.Demand != nil)) {
+	ordersUnlisted := !d.Left.IsZero() && (cmd.Begin != nil || cmd.Demand != nil)
+	if !known || ordersUnlisted {
 		return refuse("the application does not list the domain %q", cmd.name())
 	}
 	switch {

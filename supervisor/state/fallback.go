@@ -40,7 +40,11 @@ func (c Cluster) Fallback(service string) (Service, bool) {
 	sameKind := old.Global == now.Global && old.Once() == now.Once() && old.Scheduled() == now.Scheduled() &&
 		old.HasStandby() == now.HasStandby() && old.SidecarOf() == now.SidecarOf()
 	// Without a record, the new definition may have run before all hosts supported the format.
-	if !sameKind || (old.ownsStorage() && !recorded) || (old.HasHome() && !keepsData(old, now)) {
+	if !sameKind {
+		return Service{}, false
+	}
+	mayBeUpgraded := old.ownsStorage() && !recorded
+	if mayBeUpgraded || (old.HasHome() && !keepsData(old, now)) {
 		return Service{}, false
 	}
 	// The old instances must not overlap either, if the release has asked for that.
@@ -66,7 +70,8 @@ func keepsData(old, now Service) bool {
 // it may upgrade the data. That includes the instance of a global service on each host.
 func (s Service) ownsStorage() bool {
 	writes := func(m Mount) bool { return !m.ReadOnly && m.Source != "" }
-	return s.Stateful || (s.Global && s.Update.StopFirst && slices.ContainsFunc(s.Container.Mounts, writes))
+	aloneOnHost := s.Global && s.Update.StopFirst
+	return s.Stateful || (aloneOnHost && slices.ContainsFunc(s.Container.Mounts, writes))
 }
 
 // rememberRan records that a definition has its service's data during the open release.
@@ -88,5 +93,6 @@ func (c Cluster) Startable(i Instance) (Service, bool) {
 	}
 	// A job that runs with releases has no old instances to stand in for.
 	s, ok := c.Fallback(i.Service)
-	return s, ok && s.Hash == i.Revision && (i.Role == RoleServing || i.Role == RoleStandby || s.Scheduled())
+	mayStandIn := i.Role == RoleServing || i.Role == RoleStandby || s.Scheduled()
+	return s, ok && s.Hash == i.Revision && mayStandIn
 }

@@ -300,7 +300,12 @@ func (ch *change) ownsData(i Instance) bool {
 	if !ch.Supports(stateformat.Stages) {
 		return (has && !s.Global) || s.Stateful
 	}
-	return own.Stateful || (!known && s.Stateful) || (has && home.Host == i.Host && !s.Global && (s.HasHome() || own.HasHome() || !known))
+	if own.Stateful || (!known && s.Stateful) {
+		return true
+	}
+	onHome := has && home.Host == i.Host && !s.Global
+	mayUseHome := s.HasHome() || own.HasHome() || !known
+	return onHome && mayUseHome
 }
 
 func (cmd HostReturned) apply(ch *change) error {

@@ -130,8 +130,9 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 // became stateful. It stays in the state until the host returns, but cannot harm the data of s.
 func (ch *change) strandedWithoutData(i Instance, s Service) bool {
 	own, known := ch.OwnDefinition(i)
-	return known && !i.Active() && ch.OnLostHost(i) && !own.HasHome() && s.Declared == nil && !s.HasStandby() &&
-		ch.Supports(stateformat.Stages)
+	stranded := known && !i.Active() && ch.OnLostHost(i)
+	harmless := !own.HasHome() && s.Declared == nil && !s.HasStandby()
+	return stranded && harmless && ch.Supports(stateformat.Stages)
 }
 
 func (cmd Observe) apply(ch *change) error {
@@ -183,7 +184,8 @@ func (cmd Fail) apply(ch *change) error {
 		ch.failStandby(i, cmd.Reason)
 		return nil
 	}
-	if (cmd.Stopped && i.Role != RoleJob) || i.Phase == Parked || i.Returning() {
+	stoppedService := cmd.Stopped && i.Role != RoleJob
+	if stoppedService || i.Phase == Parked || i.Returning() {
 		ch.enter(i, Failed, cmd.Reason)
 		stopped := instanceEvent(EventInstanceFailed, i)
 		stopped.Reason = cmd.Reason
@@ -288,7 +290,8 @@ func (cmd Drain) apply(ch *change) error {
 	if !ok {
 		return refuse("instance %q not found", cmd.ID)
 	}
-	if i.Phase == Done || (i.Role == RoleSpare && (i.Active() || i.Phase == Parked)) {
+	liveSpare := i.Role == RoleSpare && (i.Active() || i.Phase == Parked)
+	if i.Phase == Done || liveSpare {
 		// The container is removed without affecting clients.
 		ch.enter(i, Draining, cmd.Why)
 		return nil

@@ -118,7 +118,9 @@ type ClaimBackup struct {
 func (cmd ClaimBackup) In(c Cluster) bool {
 	l, kept := c.Ledgers.Get(cmd.Service)
 	h, _ := c.Hosts.Get(cmd.Host)
-	return kept && (cmd.ID == "" || slices.Contains(l.Claimed, cmd.ID)) && (cmd.Machine == "" || l.Machines[h.Server] == cmd.Machine)
+	claimed := cmd.ID == "" || slices.Contains(l.Claimed, cmd.ID)
+	machineRecorded := cmd.Machine == "" || l.Machines[h.Server] == cmd.Machine
+	return kept && claimed && machineRecorded
 }
 
 func (cmd ClaimBackup) apply(ch *change) error {
@@ -175,7 +177,9 @@ func (l Ledger) Merged(files []UnknownFile) []UnknownFile {
 func (cmd ReportUnknownFiles) apply(ch *change) error {
 	var unknown []UnknownFile
 	for _, f := range cmd.Files {
-		if (f.Chain == "" && !ch.Explains(cmd.Service, f.ID)) || (f.Chain != "" && ch.forkChain(cmd.Service, f.Chain) == nil) {
+		unknownBackup := f.Chain == "" && !ch.Explains(cmd.Service, f.ID)
+		unknownChain := f.Chain != "" && ch.forkChain(cmd.Service, f.Chain) == nil
+		if unknownBackup || unknownChain {
 			unknown = append(unknown, f)
 		}
 	}

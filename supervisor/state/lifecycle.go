@@ -128,7 +128,8 @@ func (ch *change) awaitAddedReplicas(old Spec) {
 	for name, s := range ch.Spec.Services {
 		was := old.Services[name]
 		spreads := s.Global && (!was.Global || !slices.Equal(s.Placement.Constraints, was.Placement.Constraints))
-		if (spreads || (s.Autoscale == nil && !s.Once() && s.Replicas > was.Replicas)) && !ch.Rollout.Of(name) {
+		addsReplicas := s.Autoscale == nil && !s.Once() && s.Replicas > was.Replicas
+		if (spreads || addsReplicas) && !ch.Rollout.Of(name) {
 			ch.Rollout.Services = append(ch.Rollout.Services, name)
 		}
 	}

@@ -127,7 +127,8 @@ func (p PoolStatus) Owner(cluster string) string {
 func (p PoolStatus) Owns(cluster, name string) bool {
 	serial, ok := strings.CutPrefix(name, "pool-"+p.Owner(cluster)+"-")
 	// A time in milliseconds has eight digits in base 36, and nine after the year 2059.
-	return ok && (len(serial) == 8 || len(serial) == 9) && isBase36(serial)
+	validLength := len(serial) == 8 || len(serial) == 9
+	return ok && validLength && isBase36(serial)
 }
 
 func isBase36(s string) bool { return strings.Trim(s, "0123456789abcdefghijklmnopqrstuvwxyz") == "" }

@@ -9,8 +9,8 @@ const OtherDatabase = "the standby's storage has another database"
 // missing, damaged or replaced, or because the daemon cannot query it.
 func (p Pair) PromotionFailed(c Cluster) bool {
 	i, _ := c.StandbyOf(p.Service)
-	return p.Switch.Phase == SwitchPromoting &&
-		(p.LastFault() == FaultOtherDatabase || p.Standby.Unfit != "" || (p.Broken() && i.Phase != Ready))
+	unusable := p.LastFault() == FaultOtherDatabase || p.Standby.Unfit != "" || (p.Broken() && i.Phase != Ready)
+	return p.Switch.Phase == SwitchPromoting && unusable
 }
 
 // cancelPromotion stops the standby of a failed promotion. revertPromotion does the rest.

@@ -74,7 +74,9 @@ func (l ServerLimits) AddTo(argv []string) []string {
 	for k, word := range argv {
 		options := k < last && strings.HasPrefix(argv[k+1], "-")
 		// The official entrypoint passes options without a program to postgres.
-		if (path.Base(word) == "postgres" && (options || k == last)) || (path.Base(word) == "docker-entrypoint.sh" && options) {
+		startsServer := path.Base(word) == "postgres" && (options || k == last)
+		startsEntrypoint := path.Base(word) == "docker-entrypoint.sh" && options
+		if startsServer || startsEntrypoint {
 			return slices.Concat(argv, l.arguments())
 		}
 	}

@@ -29,13 +29,15 @@ func (c Cluster) ResourcesOn(host string, spec Spec) Spec {
 	networks := maps.Clone(spec.Networks)
 	volumes := maps.Clone(spec.Volumes)
 	maps.DeleteFunc(networks, func(_ string, n Network) bool {
-		return (n.External || (n.Driver != "" && n.Driver != "bridge")) && !needed(func(part Container, owner Service) bool {
+		needsSetup := n.External || (n.Driver != "" && n.Driver != "bridge")
+		return needsSetup && !needed(func(part Container, owner Service) bool {
 			return slices.ContainsFunc(part.Networks, func(a Attachment) bool { return a.Network == n.Name }) &&
 				(owner.Global || spec.HostDependency(owner, c.Main().Spec.HostPool) == "")
 		})
 	})
 	maps.DeleteFunc(volumes, func(_ string, v Volume) bool {
-		return (v.External || (v.Driver != "" && v.Driver != "local")) && !needed(func(part Container, owner Service) bool {
+		needsSetup := v.External || (v.Driver != "" && v.Driver != "local")
+		return needsSetup && !needed(func(part Container, owner Service) bool {
 			at := slices.IndexFunc(part.Mounts, func(m Mount) bool { return m.Source == v.Name })
 			return at >= 0 && (owner.Global || spec.isNetworkVolume(part.Mounts[at]))
 		})

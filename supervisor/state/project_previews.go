@@ -66,7 +66,8 @@ func (c Cluster) withDeclaration(p Project, exists bool) (Project, error) {
 // displacesPreviews reports whether this view's project gets what it needs from previews.
 func (c Cluster) displacesPreviews() bool {
 	p, exists := c.Projects.Get(c.Scope())
-	return (c.view == nil || (exists && !p.IsPreview())) && c.Supports(stateformat.Maintenance)
+	outranksPreviews := c.view == nil || (exists && !p.IsPreview())
+	return outranksPreviews && c.Supports(stateformat.Maintenance)
 }
 
 // PreviewsInTheWay maps the previews that must be removed, because next needs one of their

@@ -70,10 +70,11 @@ type RemoveProject struct {
 
 func (cmd RemoveProject) apply(ch *change) error {
 	p, ok := ch.Projects.Get(cmd.Project)
+	notDue := !p.IsPreview() || p.Removed() || ch.now.Before(p.Expires)
 	switch {
 	case !ok:
 		return refuse("project %q not found", cmd.Project)
-	case cmd.Expired && (!p.IsPreview() || p.Removed() || ch.now.Before(p.Expires)):
+	case cmd.Expired && notDue:
 		return refuse("project %s is not due to expire", p.Name)
 	case p.Removed() && (p.Removal.Volumes || !cmd.Volumes):
 		return nil

@@ -76,7 +76,8 @@ func (s Spec) addressNeedsSealedFormat() bool {
 			return true
 		}
 	}
-	return s.PublicAddress != nil || (s.TLS != nil && s.TLS.DNS != nil && (s.TLS.DNS.Cloudflare != nil || s.TLS.DNS.Route53 != nil))
+	usesDNSProvider := s.TLS != nil && s.TLS.DNS != nil && (s.TLS.DNS.Cloudflare != nil || s.TLS.DNS.Route53 != nil)
+	return s.PublicAddress != nil || usesDNSProvider
 }
 
 // PublicIPs returns the valid addresses in the host's public_ipv4 and public_ipv6 labels.
@@ -93,7 +94,9 @@ func (h Host) PublicIPs() []netip.Addr {
 // ParsePublicIP parses the value of LabelPublicIPv4 or LabelPublicIPv6.
 func ParsePublicIP(label, value string) (netip.Addr, bool) {
 	ip, err := netip.ParseAddr(value)
-	return ip, err == nil && ip.Is4() == (label == LabelPublicIPv4) && !ip.Is4In6() && ip.Zone() == "" && !ip.IsUnspecified() && !ip.IsMulticast()
+	rightFamily := ip.Is4() == (label == LabelPublicIPv4) && !ip.Is4In6()
+	addressesHost := ip.Zone() == "" && !ip.IsUnspecified() && !ip.IsMulticast()
+	return ip, err == nil && rightFamily && addressesHost
 }
 
 // Publication is the status of the public address.

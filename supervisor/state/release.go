@@ -221,8 +221,8 @@ func (ch *change) keep(r Release) {
 		if ch.Releases.Len() <= maxReleases {
 			return
 		}
-		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision ||
-			(ch.view == nil && (old.Revision == ch.Pool.Revision || old.Revision == ch.Pool.TokenRevision))
+		usedByPool := ch.view == nil && (old.Revision == ch.Pool.Revision || old.Revision == ch.Pool.TokenRevision)
+		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision || usedByPool
 		if !inUse && !ch.definesRunningJob(old.Revision) {
 			ch.Releases = ch.Releases.Delete(key)
 			ch.retire(old.Spec)

@@ -43,7 +43,8 @@ func (c Cluster) NeedsMigration(to Release) bool {
 		return true
 	}
 	own := to.Spec.migrations()
-	if len(own) == 0 || (to.Migration == "" && to.State == ReleaseHealthy) || !c.Supports(stateformat.DataFacts) {
+	presumedMigrated := to.Migration == "" && to.State == ReleaseHealthy
+	if len(own) == 0 || presumedMigrated || !c.Supports(stateformat.DataFacts) {
 		return false
 	}
 	for r := range c.Releases.Values() {
@@ -63,7 +64,8 @@ func (c Cluster) migrationOf(active Release) MigrationState {
 		run, _ := c.Jobs.Get(name)
 		scale, _ := c.Scales.Get(name)
 		// A healthy release also has an open job if docker compose has run it, or an operator repeats it.
-		skipped := active.State != ReleaseHealthy || scale.Stopped() || (run.State == JobFailed && len(run.Args) == 0)
+		failed := run.State == JobFailed && len(run.Args) == 0
+		skipped := active.State != ReleaseHealthy || scale.Stopped() || failed
 		if skipped && !c.Completed(name) {
 			return MigrationIncomplete
 		}

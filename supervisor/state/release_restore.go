@@ -114,7 +114,8 @@ func (ch *change) endReleaseRestore(t Task, failure string) {
 	}
 	// The release is healthy only if the services work with the restored data.
 	for name, s := range ch.Spec.Services {
-		if (name == t.Service || ch.StoppedBy(t, name)) && !s.Once() && !ro.Of(name) {
+		affected := name == t.Service || ch.StoppedBy(t, name)
+		if affected && !s.Once() && !ro.Of(name) {
 			ro.Services = append(slices.Clone(ro.Services), name)
 		}
 	}

@@ -55,8 +55,7 @@ func (ch *change) beginRelocation(t Task) error {
 	_, known := ch.FindBackup(t.Backup)
 	grouped := t.Kind == TaskMove && ch.Supports(stateformat.Stages)
 	switch returned := sourceReturned(ch.Cluster, t); {
-	case !ok || (!s.Stateful && !(t.Empty && s.HasHome()) && !(grouped && s.OneHost) &&
-		!(t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage())):
+	case !ok || !t.canRelocate(s, grouped):
 		return refuse("%s is not a stateful service", t.Service)
 	case has && home.Host == t.Host:
 		return refuse("the data of %s is already on %s", t.Service, t.Host)
@@ -187,4 +186,15 @@ func (ch *change) endRelocation(t Task, cmd FinishTask) (failed string) {
 	ch.endTransfer(t)
 	ch.event(e)
 	return ""
+}
+
+// canRelocate reports whether the task applies to this kind of service. grouped is set if
+// the task moves an entire storage group.
+func (t Task) canRelocate(s Service, grouped bool) bool {
+	startsEmpty := t.Empty && s.HasHome()
+	movesGroup := grouped && s.OneHost
+	if s.Stateful || startsEmpty || movesGroup {
+		return true
+	}
+	return t.Kind == TaskRecover && s.OneHost && s.Backup.SwapsStorage()
 }

@@ -31,10 +31,10 @@ func OnlyLimits(was, now Service) bool {
 	b := now.Container.Resources
 	was.Container.Resources, now.Container.Resources = Resources{}, Resources{}
 	kept := func(was, now float64) bool { return was == 0 || now != 0 }
-	return kept(a.CPULimit, b.CPULimit) && kept(a.CPUReservation, b.CPUReservation) &&
-		kept(float64(a.MemoryLimit), float64(b.MemoryLimit)) && kept(float64(a.MemoryReservation), float64(b.MemoryReservation)) &&
-		kept(float64(a.PidsLimit), float64(b.PidsLimit)) &&
-		published(was) == published(now) && was.HasStandby() == now.HasStandby() && reflect.DeepEqual(was.Container, now.Container)
+	cpuKept := kept(a.CPULimit, b.CPULimit) && kept(a.CPUReservation, b.CPUReservation)
+	memoryKept := kept(float64(a.MemoryLimit), float64(b.MemoryLimit)) && kept(float64(a.MemoryReservation), float64(b.MemoryReservation))
+	limitsKept := cpuKept && memoryKept && kept(float64(a.PidsLimit), float64(b.PidsLimit))
+	return limitsKept && published(was) == published(now) && was.HasStandby() == now.HasStandby() && reflect.DeepEqual(was.Container, now.Container)
 }
 
 // published returns the container port that the load balancer uses, or 0 if

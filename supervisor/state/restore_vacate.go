@@ -28,7 +28,8 @@ func (cmd VacateStorage) apply(ch *change) error {
 	}
 	t.Storage = cmd.Storage
 	for other := range ch.Tasks.Values() {
-		if other.ID != t.ID && ch.StoppedBy(t, other.Service) && (other.Kind.Relocates() || other.Swapping()) {
+		changesData := other.Kind.Relocates() || other.Swapping()
+		if other.ID != t.ID && ch.StoppedBy(t, other.Service) && changesData {
 			return refuse("a %s of %s is in progress (%s)", other.Kind, other.Service, other.ID)
 		}
 	}

@@ -39,7 +39,8 @@ func (cmd ReuseInstance) apply(ch *change) error {
 // isReusable reports whether an instance whose host is being lost could serve again without a change.
 func (c Cluster) isReusable(i Instance) bool {
 	works := i.Phase == Ready && i.Role == RoleServing && i.Unhealthy == ""
-	return works && i.Restart == "" && !i.Resizing && i.ResizeError == "" && i.Owner == "" && !i.IsAdopted() && c.Supports(stateformat.DataFacts)
+	unchanged := i.Restart == "" && !i.Resizing && i.ResizeError == ""
+	return works && unchanged && i.Owner == "" && !i.IsAdopted() && c.Supports(stateformat.DataFacts)
 }
 
 // MayReuse reports whether a host that has returned should keep an instance that failed with its loss:
@@ -114,7 +115,8 @@ func (c Cluster) MigrationUsing(service string) (Instance, bool) {
 		}
 		used := c.Spec.dependenciesOf(job)
 		namesDatabase := slices.ContainsFunc(used, func(name string) bool { return c.Spec.Services[name].Database != nil })
-		if !job.Scheduled() && (slices.Contains(used, service) || (c.Spec.Services[service].Database != nil && !namesDatabase)) {
+		mayUse := slices.Contains(used, service) || (c.Spec.Services[service].Database != nil && !namesDatabase)
+		if !job.Scheduled() && mayUse {
 			return i, true
 		}
 	}

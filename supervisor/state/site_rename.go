@@ -26,7 +26,8 @@ func (c Cluster) Predecessors(s Service) (found []Service) {
 		}
 		// All host names of a site share its instances. If they came from several
 		// services, clients would get another site's content.
-		if len(owners) == 1 && r.Spec.Services[s.Name].Ingress == nil && (len(found) == 0 || found[0].Name != owners[0].Name) {
+		inherits := len(owners) == 1 && r.Spec.Services[s.Name].Ingress == nil
+		if inherits && (len(found) == 0 || found[0].Name != owners[0].Name) {
 			found = append(found, owners[0])
 		}
 	}

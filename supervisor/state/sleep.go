@@ -117,7 +117,8 @@ func (c Cluster) HoldsRequests(service string) bool {
 func (c Cluster) WakeFailed(service string) bool {
 	last, _ := c.SleepOf(service)
 	f, failed := c.Failures.Get(c.sleeper(service))
-	return last.Failed || (last.Waking && failed && !f.Last.Before(last.Since))
+	failedWhileWaking := last.Waking && failed && !f.Last.Before(last.Since)
+	return last.Failed || failedWhileWaking
 }
 
 // ProjectAsleep reports whether a side project sleeps as a whole.

@@ -60,7 +60,8 @@ func (ch *change) fallAsleep(names []string, idle time.Duration, cmd SleepServic
 			return refuse("%s was needed within the last %s", name, idle)
 		}
 		joinsProject := scale.Asleep && cmd.Project && !scale.Sleep.Project
-		if s.Once() || s.SidecarOf() != "" || ch.Completed(name) || (scale.Wanted() == 0 && !joinsProject) {
+		alreadyIdle := scale.Wanted() == 0 && !joinsProject
+		if s.Once() || s.SidecarOf() != "" || ch.Completed(name) || alreadyIdle {
 			continue
 		}
 		failed := !scale.Asleep && ch.Working(name) == 0

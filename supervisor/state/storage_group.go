@@ -61,7 +61,8 @@ func (s Spec) ties(def Service, m, storage Mount) bool {
 func (s Spec) isHostStorage(def Service, m Mount) bool {
 	// A writable mount gives its service a home unless all hosts share the storage.
 	everywhere := (!m.ReadOnly && !def.HasHome()) || slices.Contains(def.SharedMounts, m.Source) || s.isNetworkVolume(m)
-	return m.Source != "" && m.Type != "tmpfs" && m.Copy == FileCopy{} && !def.Global && !everywhere && !isSystemPath(m)
+	persistent := m.Source != "" && m.Type != "tmpfs" && m.Copy == FileCopy{}
+	return persistent && !def.Global && !everywhere && !isSystemPath(m)
 }
 
 func (s Spec) isNetworkVolume(m Mount) bool {
@@ -92,7 +93,9 @@ func isSystemPath(m Mount) bool {
 func (p Placement) excludes(other Placement) bool {
 	for _, a := range p.Constraints {
 		for _, b := range other.Constraints {
-			if a.Label == b.Label && ((a.Not != b.Not && a.Value == b.Value) || (!a.Not && !b.Not && a.Value != b.Value)) {
+			negated := a.Not != b.Not && a.Value == b.Value
+			differentValues := !a.Not && !b.Not && a.Value != b.Value
+			if a.Label == b.Label && (negated || differentValues) {
 				return true
 			}
 		}

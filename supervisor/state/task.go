@@ -111,7 +111,8 @@ type TaskResult struct {
 
 // replacesData reports whether the task replaces the live data of a service.
 func (t Task) replacesData() bool {
-	return t.Kind == TaskRecover || (t.Kind == TaskRestore && (t.To == "" || strings.HasPrefix(t.To, "service:")))
+	intoService := t.To == "" || strings.HasPrefix(t.To, "service:")
+	return t.Kind == TaskRecover || (t.Kind == TaskRestore && intoService)
 }
 
 // maxTaskResults is the number of results retained.

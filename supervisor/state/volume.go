@@ -237,7 +237,8 @@ func (c Cluster) runsAlone(i Instance) bool {
 		return false
 	}
 	for other := range c.Replicas(i.Service) {
-		if other.ID != i.ID && other.Active() && (!i.Active() || !other.PlacedAt.After(i.PlacedAt)) {
+		takesPrecedence := !i.Active() || !other.PlacedAt.After(i.PlacedAt)
+		if other.ID != i.ID && other.Active() && takesPrecedence {
 			return false
 		}
 	}

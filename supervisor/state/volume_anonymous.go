@@ -39,7 +39,8 @@ func (m Mount) IsAnonymous() bool {
 // unbound service. The volumes of jobs and of services with several instances are
 // scratch space.
 func (s Service) keepsAnonymous(target string) bool {
-	if s.Once() || s.Autoscale != nil || s.Replicas > 1 || s.OneHost || s.Global || IsScratchPath(target) {
+	several := s.Autoscale != nil || s.Replicas > 1 || s.OneHost || s.Global
+	if s.Once() || several || IsScratchPath(target) {
 		return false
 	}
 	for tmp := range s.Container.Tmpfs {
@@ -48,7 +49,8 @@ func (s Service) keepsAnonymous(target string) bool {
 		}
 	}
 	m, declared := mountAt(s.Container.Mounts, target)
-	return !declared || (m.Type == "volume" && m.Source == "" && !m.ReadOnly)
+	writableAnonymous := m.Type == "volume" && m.Source == "" && !m.ReadOnly
+	return !declared || writableAnonymous
 }
 
 // DiscardsVolume reports whether a service loses the files of a volume that its image declares at
@@ -136,11 +138,15 @@ func (c Cluster) anonymousFor(project string, s Service) map[string]Storage {
 			continue
 		}
 		// Only a new container can return to a replaced volume.
-		returns := v.Served && v.Missing == "" && (!hasHome || home.Host == v.Host) && s.Hash != c.Spec.Services[s.Name].Hash
+		intact := v.Served && v.Missing == ""
+		suitsHome := !hasHome || home.Host == v.Host
+		returns := intact && suitsHome && s.Hash != c.Spec.Services[s.Name].Hash
 		if !v.Current() && !returns {
 			continue
 		}
-		if best, has := by[v.Target]; !has || (!best.Current() && (v.Current() || v.Replaced.After(best.Replaced))) {
+		best, has := by[v.Target]
+		newer := !best.Current() && (v.Current() || v.Replaced.After(best.Replaced))
+		if !has || newer {
 			by[v.Target] = v
 		}
 	}

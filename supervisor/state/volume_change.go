@@ -152,7 +152,11 @@ func repository(s Service) string {
 func (c Cluster) heldStorage(service string) []Storage {
 	home, placed := c.Homes.Get(service)
 	scale, _ := c.Scales.Get(service)
-	if len(c.storageOf(service)) > 0 || !placed || (c.Supports(stateformat.Lifecycle) && !scale.Stopped() && !c.unreported(service)) {
+	if len(c.storageOf(service)) > 0 || !placed {
+		return c.currentStorage(service)
+	}
+	couldRecord := c.Supports(stateformat.Lifecycle) && !scale.Stopped() && !c.unreported(service)
+	if couldRecord {
 		return c.currentStorage(service)
 	}
 	var all []Storage
@@ -326,11 +330,12 @@ func (ch *change) followStorage(old Spec) {
 		ch.inheritStorage(s)
 		for _, v := range ch.storageOf(name) {
 			home, hasHome := ch.Homes.Get(name)
+			suitsHome := !hasHome || v.Host == home.Host
 			switch mounted := v.mountedIn(s.Container); {
 			case v.Current() && !mounted:
 				v.Replaced = ch.now
 				ch.event(Event{Kind: EventStorageReplaced, Service: name, Host: v.Host, Object: v.Mount().Place(), Revision: old.Revision + 1})
-			case !v.Current() && mounted && s.HasHome() && (!hasHome || v.Host == home.Host):
+			case !v.Current() && mounted && s.HasHome() && suitsHome:
 				v.Replaced = time.Time{}
 				ch.Homes = ch.Homes.Put(name, Home{Service: name, Host: v.Host})
 			}
@@ -359,7 +364,9 @@ func (ch *change) inheritStorage(s Service) {
 		}
 		h, _ := ch.Hosts.Get(v.Host)
 		_, against := s.Placement.Against(h)
-		if _, placed := ch.Homes.Get(s.Name); (!placed && !against) || (!shared && len(ch.currentStorage(s.Name)) == 0) {
+		_, placed := ch.Homes.Get(s.Name)
+		needsHome := !placed && !against
+		if needsHome || (!shared && len(ch.currentStorage(s.Name)) == 0) {
 			ch.Homes = ch.Homes.Put(s.Name, Home{Service: s.Name, Host: v.Host})
 		}
 		if home, _ := ch.Homes.Get(s.Name); !shared && home.Host == v.Host && v.mountedIn(s.Container) {

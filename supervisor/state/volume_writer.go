@@ -42,7 +42,9 @@ func savesNothing(args []string) bool {
 	configured := slices.ContainsFunc(args, func(arg string) bool { return path.Ext(arg) == ".conf" })
 	save, set := option("--save")
 	appendOnly, _ := option("--appendonly")
-	return set && save == "" && (appendOnly == "no" || (appendOnly == "" && !configured))
+	noSnapshots := set && save == ""
+	noAppendLog := appendOnly == "no" || (appendOnly == "" && !configured)
+	return noSnapshots && noAppendLog
 }
 
 // hasOpenedFiles reports whether an instance is ready or has outlasted its start timeout. A server
@@ -60,7 +62,9 @@ func (c Cluster) newlyWritten(i Instance) (all []Storage) {
 		if s.Host != i.Host || s.Writer.Instance == i.ID {
 			continue
 		}
-		if own, known := c.OwnDefinition(i); known && (own.Stateful || own.isDatabase()) && (s.Anonymous || s.mountedIn(own.Container)) {
+		own, known := c.OwnDefinition(i)
+		writesData := known && (own.Stateful || own.isDatabase())
+		if writesData && (s.Anonymous || s.mountedIn(own.Container)) {
 			// Instances that share storage would take turns as its writer.
 			if other, exists := c.Instances.Get(s.Writer.Instance); exists && other.hasOpenedFiles() && other.Host == i.Host {
 				continue
