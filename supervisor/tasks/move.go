@@ -405,8 +405,9 @@ func (k Sender) Send(ctx context.Context, server string, o exchange.DataOrder, t
 func (k Sender) permits(c state.Cluster, server string, o exchange.DataOrder) error {
 	t, vacant := state.Vacated(c, o.Service)
 	h, _ := c.HostOfServer(server)
+	isTheMove := t.ID == o.Task && t.Kind == state.TaskMove && t.Source == k.Host && h.Name == t.Host
 	switch {
-	case (!vacant && !o.Ahead) || t.ID != o.Task || t.Kind != state.TaskMove || t.Source != k.Host || h.Name != t.Host:
+	case (!vacant && !o.Ahead) || !isTheMove:
 		return fmt.Errorf("no task moves the data of %s from %s to that host", o.Service, k.Host)
 	case c.For(o.Service).Spec.Services[o.Service].Hash != o.Revision:
 		return fmt.Errorf("the definition of %s has changed", o.Service)

@@ -128,7 +128,8 @@ func isBackupFault(err error) bool {
 		return false
 	}
 	_, tool := errors.AsType[*dump.ToolError](err)
-	return (tool && !errors.Is(err, dump.ErrNotMade)) || errors.Is(err, dump.ErrMismatch) || errors.Is(err, backup.ErrDamaged) || rejectsData(err)
+	toolRejected := tool && !errors.Is(err, dump.ErrNotMade)
+	return toolRejected || errors.Is(err, dump.ErrMismatch) || errors.Is(err, backup.ErrDamaged) || rejectsData(err)
 }
 
 // serverError marks a failure of the server or its container. It is no evidence that
