@@ -237,7 +237,8 @@ func (k *clients) metricsMissing(now time.Time, p autoscale.Policy, hosts []stri
 			return true
 		}
 		newest := &all[len(all)-1]
-		if now.Sub(newest.at) > clientsStale || newest.InFlight == nil || (log && newest.Traffic == nil) || newest.Facts.NginxFull() {
+		incomplete := newest.InFlight == nil || (log && newest.Traffic == nil)
+		if now.Sub(newest.at) > clientsStale || incomplete || newest.Facts.NginxFull() {
 			return true
 		}
 	}
