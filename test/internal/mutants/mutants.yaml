@@ -74,7 +74,7 @@
   harm: A rollback or a revision without the job kills a running migration.
   file: supervisor/plan/jobs.go
   func: mustFinishRunning
-  find: c.RolledBackAutomatically() || s.Job != nil || !defined && !definitionOf(c, i).Scheduled()
+  find: c.RolledBackAutomatically() || s.Job != nil || (!defined && !definitionOf(c, i).Scheduled())
   with: s.Job != nil
 
 - name: job-overlaps-stopping-run
@@ -200,7 +200,7 @@
   harm: An automatic rollback takes a service away from storage that holds acknowledged writes.
   file: supervisor/state/volume_change.go
   func: Cluster.rollbackObstacle
-  find: dropped && added || !from.Served
+  find: (dropped && added) || !from.Served
   with: "true"
 
 - name: drain-ignores-connections

@@ -64,7 +64,7 @@ supervisor/internal/postgres/failover/primary.go:
     Only a built standby has an instance that could stream.
   'turn.join: !p.Standby.Streaming':
     If the standby could join, the rule report comes first and records that it streams.
-  'turn.join: standby.Phase != state.Ready':
+  'turn.join: standby.Phase == state.Ready':
     The rule report comes first, and records that such a standby does not stream.
 
 supervisor/internal/postgres/failover/retention.go:
@@ -76,7 +76,7 @@ supervisor/internal/postgres/failover/standby.go:
     The result is unused while the server is down, and its next position restarts the timer.
 
 supervisor/internal/postgres/standby/leases.go:
-  'Standbys.keepLeases: all != synced || len(specs) > 0 && time.Since(syncedAt) >= listEvery':
+  'Standbys.keepLeases: needsSync':
     It only saves calls to Docker.
   'Standbys.keepLeases: len(specs) > 0':
     It only saves calls to Docker.
