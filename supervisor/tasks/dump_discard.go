@@ -21,17 +21,14 @@ const startingRetry = 3 * time.Second
 func (r *Runner) discardCopies(ctx context.Context) {
 	var discarded map[string]bool
 	for ctx.Err() == nil {
-		settled := r.Cluster.Settled()
 		c, changed := r.Cluster.Current()
 		var retry <-chan time.Time
 		var failed bool
-		if settled {
-			discarded, failed = r.discardFailed(ctx, c, discarded)
-		}
+		discarded, failed = r.discardFailed(ctx, c, discarded)
 		if failed {
 			changed = nil
 			retry = time.After(swapCleanupRetry)
-		} else if !settled || r.isCanceling(c) {
+		} else if r.isCanceling(c) {
 			retry = time.After(lookInterval)
 		} else if r.awaitsServer(c, discarded) {
 			retry = time.After(startingRetry)

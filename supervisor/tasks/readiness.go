@@ -77,14 +77,13 @@ type standby struct{ image, backup standbyCheck }
 func (r *Runner) watchReadiness(ctx context.Context) {
 	checks := map[string]standby{}
 	for ctx.Err() == nil {
-		settled := r.Cluster.Settled()
 		c, changed := r.Cluster.Current()
 		// A rollout fetches its own images and may still be rolled back.
-		if settled && (!c.Rollout.Active() || c.Rollout.Stalled) {
+		if !c.Rollout.Active() || c.Rollout.Stalled {
 			checks = r.checkReadiness(ctx, c, checks)
 		}
 		var due <-chan time.Time
-		if len(checks) > 0 || !settled {
+		if len(checks) > 0 {
 			due = time.After(readinessRetry)
 		}
 		select {

@@ -151,8 +151,18 @@ const (
 )
 
 // Run runs tasks until ctx is canceled, and then waits for all of them to
-// return.
+// return. It does nothing until the state has settled.
 func (r *Runner) Run(ctx context.Context) error {
+	// The daemon calls Run on a settled state, but other callers may not.
+	for !r.Cluster.Settled() {
+		_, changed := r.Cluster.Current()
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-tick.Next(lookInterval):
+		}
+	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if r.FetchImage != nil {
@@ -166,19 +176,16 @@ func (r *Runner) Run(ctx context.Context) error {
 		wg.Go(func() { r.settleSwaps(ctx) })
 	}
 	for {
-		settled := r.Cluster.Settled()
 		c, changed := r.Cluster.Current()
-		if settled {
-			if !r.swept.Load() {
-				// This host's tasks are restarted below, with new containers.
-				r.swept.Store(r.removeScratches(ctx, ""))
-			}
-			r.discardLeftovers(ctx)
-			if r.Data != nil {
-				r.settleMoves(ctx, c)
-			}
-			r.begin(ctx, c, &wg)
+		if !r.swept.Load() {
+			// This host's tasks are restarted below, with new containers.
+			r.swept.Store(r.removeScratches(ctx, ""))
 		}
+		r.discardLeftovers(ctx)
+		if r.Data != nil {
+			r.settleMoves(ctx, c)
+		}
+		r.begin(ctx, c, &wg)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
