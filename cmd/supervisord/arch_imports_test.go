@@ -74,7 +74,7 @@ func mayImport() map[string][]string {
 		"supervisor/compose/internal/proxyconf": nil,
 		"supervisor/internal/storage/tempname":  nil,
 		"supervisor/internal/stateformat":       nil,
-		"supervisor/internal/fresh":             {"supervisor/state"},
+		"supervisor/internal/follow":            {"supervisor/state"},
 		// Values that hosts exchange and that the API returns.
 		"supervisor/exchange": {
 			"supervisor/internal/ingress/routestats",
@@ -118,7 +118,7 @@ func mayImport() map[string][]string {
 		"supervisor/certs": {
 			"internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone",
 			"supervisor/internal/ingress/domains/keeper", "supervisor/internal/ingress/domains/serving",
-			"supervisor/internal/fresh", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state",
+			"supervisor/internal/follow", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state",
 		},
 		"supervisor/adoption": {"supervisor/exchange", "supervisor/state"},
 		"supervisor/balance": {
@@ -131,8 +131,8 @@ func mayImport() map[string][]string {
 			"supervisor/exchange", "supervisor/session", "supervisor/state",
 		},
 		"supervisor/idle":                     {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
-		"supervisor/images":                   {"internal/ctxtime", "supervisor/exchange", "supervisor/internal/fresh", "supervisor/state"},
-		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/fresh", "supervisor/state"},
+		"supervisor/images":                   {"internal/ctxtime", "supervisor/exchange", "supervisor/internal/follow", "supervisor/state"},
+		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/release": {
 			"supervisor/internal/containers/tags",
 			"backup/sink", "lbconfig", "supervisor/exchange",
@@ -189,7 +189,7 @@ func mayImport() map[string][]string {
 		"supervisor/api/internal/scalekeys": {"autoscale"},
 		"internal/logfilter":                nil,
 
-		"supervisor/internal/ingress/domains/serving": {"internal/durable", "lbconfig", "supervisor/internal/fresh", "supervisor/state"},
+		"supervisor/internal/ingress/domains/serving": {"internal/durable", "lbconfig", "supervisor/internal/follow", "supervisor/state"},
 
 		"supervisor/internal/postgres/pitr": {
 			"supervisor/internal/maintenance/absence", "internal/excerpt", "backup", "internal/ctxtime",
@@ -317,6 +317,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
+			"supervisor/internal/follow",
 			"supervisor/internal/containers/outdated",
 			"supervisor/internal/storage/diskmark",
 			"supervisor/internal/ingress/routestats",

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/internal/fresh"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 )
 
 // forgetRemoved releases the files of hostnames that have neither a certificate nor a retained
@@ -17,7 +17,7 @@ import (
 func (k *Certifier) forgetRemoved() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	c, current := fresh.State(k.cluster)
+	c, current := follow.State(k.cluster)
 	if !current || c.ProjectChanges == 0 {
 		return nil
 	}

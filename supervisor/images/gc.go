@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/supervisor/internal/fresh"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -106,7 +106,7 @@ func (g *GC) clean(ctx context.Context, c state.Cluster) {
 // an image that was retired in an old state may have been deployed again.
 func (g *GC) awaitCurrent(ctx context.Context) (state.Cluster, error) {
 	for {
-		if c, current := fresh.State(g.cluster); current {
+		if c, current := follow.State(g.cluster); current {
 			return c, nil
 		}
 		if err := ctxtime.Sleep(ctx, time.Second); err != nil {

@@ -27,6 +27,8 @@ type Cluster struct {
 	// settled is set once this host has applied everything committed before the
 	// daemon started.
 	settled atomic.Bool
+	// caughtUp is closed when settled is set.
+	caughtUp chan struct{}
 	// behind is set from the loss of the leader until this host has caught up again. A heartbeat names
 	// the leader but carries no commit index, and the missed entries can follow ten seconds later.
 	behind atomic.Bool
@@ -46,6 +48,7 @@ type Options struct {
 // NewCluster returns a Cluster. Call Run to keep this host registered.
 func NewCluster(o Options) *Cluster {
 	c := &Cluster{Replica: o.Replica, Proposer: NewProposer(o.Log, o.Replica), self: o.Self, log: o.Logger}
+	c.caughtUp = make(chan struct{})
 	if o.Peers != nil {
 		c.leader = c.LeaderAddress
 		c.peers = o.Peers
@@ -63,6 +66,9 @@ func (c *Cluster) Stats() raftstore.Stats { return c.Proposer.log.Stats() }
 // Until then, the state may be as old as the last snapshot. Call Settled or Connected
 // before Current, because the host can catch up between the two calls.
 func (c *Cluster) Settled() bool { return c.settled.Load() }
+
+// CaughtUp returns a channel that is closed once Settled reports true.
+func (c *Cluster) CaughtUp() <-chan struct{} { return c.caughtUp }
 
 // Leading reports whether this host is the leader.
 func (c *Cluster) Leading() bool { return c.Stats().IsLeader }
@@ -191,6 +197,8 @@ func (c *Cluster) registerOnce(ctx context.Context) error {
 		return fmt.Errorf("register: %w", err)
 	}
 	c.clock.settle()
-	c.settled.Store(true)
+	if !c.settled.Swap(true) {
+		close(c.caughtUp)
+	}
 	return nil
 }

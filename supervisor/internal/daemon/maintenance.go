@@ -10,7 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
+	"github.com/supervisord/supervisord/supervisor/specsync"
 )
 
 // newMachine returns this host's operating system.
@@ -30,12 +30,12 @@ func (s *Daemon) newMachine() *hostos.Machine {
 	})
 }
 
-// runUntilLeft is node.RunAll, except that the loops outlive ctx while the host prepares for a reboot.
-func (s *Daemon) runUntilLeft(ctx context.Context, loops ...func(context.Context) error) error {
+// runUntilLeft runs the node. Its loops outlive ctx while the host prepares for a reboot.
+func (s *Daemon) runUntilLeft(ctx context.Context, edits <-chan specsync.Edit) error {
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	defer s.stopInOrder(ctx)
-	return node.RunAll(running, append(loops, func(running context.Context) error {
+	s.node.Loops.Shutdown = func(running context.Context) error {
 		select {
 		case <-running.Done():
 			return running.Err()
@@ -53,7 +53,8 @@ func (s *Daemon) runUntilLeft(ctx context.Context, loops ...func(context.Context
 		}
 		stop(context.Cause(ctx))
 		return ctx.Err()
-	})...)
+	}
+	return s.node.Run(running, edits)
 }
 
 // stopInOrder stops dependents before their dependencies, and runs their pre_stop hooks, if the daemon has

@@ -7,20 +7,11 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/keep"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
 )
 
 // imageCopies returns this host's copies of the images of services that may sleep.
 func (s *Daemon) imageCopies() keep.Store {
 	return keep.Store{Dir: filepath.Join(s.options.StateDir, "images")}
-}
-
-// keepForSleep protects the volumes and images of services that may sleep until ctx is canceled.
-func (s *Daemon) keepForSleep(ctx context.Context) error {
-	host, log := s.options.Host, s.options.Log.With("part", "keep")
-	return node.RunAll(ctx,
-		keep.Volumes{Host: host, Cluster: s.node.Cluster, Hold: s.data.HoldVolumes, Log: log}.Run,
-		keep.Images{Host: host, Cluster: s.node.Cluster, Engine: s.engine, Store: s.imageCopies(), Log: log}.Run)
 }
 
 // fromCopyOr returns a function that loads a missing image from this host's copy, or else calls fetch.

@@ -60,7 +60,7 @@ type Host struct {
 func (h Host) Run(ctx context.Context) error {
 	for {
 		// An outdated state could repeat an update, or reboot after the round has stopped.
-		current := h.Cluster.Settled() && h.Cluster.Connected()
+		current := h.Cluster.Connected()
 		c, changed := h.Cluster.Current()
 		self, _ := c.Hosts.Get(h.Name)
 		var next <-chan time.Time

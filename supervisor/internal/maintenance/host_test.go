@@ -34,8 +34,7 @@ func (f *fakeSystem) Update(context.Context, uint64) (Update, error) { return f.
 func (f *fakeSystem) Rebooting(context.Context) (bool, error)        { return f.rebooting, nil }
 func (f *fakeSystem) Current() (state.Cluster, <-chan struct{})      { return f.cluster, nil }
 func (f *fakeSystem) Now() time.Time                                 { return f.cluster.Time }
-func (f *fakeSystem) Settled() bool                                  { return !f.replaying }
-func (f *fakeSystem) Connected() bool                                { return !f.partitioned }
+func (f *fakeSystem) Connected() bool                                { return !f.replaying && !f.partitioned }
 
 func (f *fakeSystem) StartUpdate(context.Context, uint64, []string) error {
 	f.did = append(f.did, "update")

@@ -21,8 +21,6 @@ type Cluster interface {
 	Proposer
 	Current() (state.Cluster, <-chan struct{})
 	Now() time.Time
-	// Settled reports whether the state is at least as recent as the daemon's start.
-	Settled() bool
 	// Connected reports whether the state can be trusted to be current.
 	Connected() bool
 }

@@ -5,8 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/adoption"
 	"github.com/supervisord/supervisord/supervisor/agent"
@@ -19,6 +17,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/outdated"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/owners"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
@@ -85,18 +84,8 @@ type Node struct {
 	// disk and system are as in Parts.
 	disk   func() problems.Disk
 	system maintenance.System
-	// always and whileLeading list the loops of the components that a node may lack.
-	always, whileLeading []func(context.Context) error
-}
-
-// AddLoop adds a loop that runs as long as the node.
-func (n *Node) AddLoop(run func(context.Context) error) {
-	n.always = append(n.always, run)
-}
-
-// addLeaderLoops adds loops that run alongside the planner while this host is the leader.
-func (n *Node) addLeaderLoops(loops ...func(context.Context) error) {
-	n.whileLeading = append(n.whileLeading, loops...)
+	// Loops has the loops of the optional components. The daemon adds its loops before Run.
+	Loops Loops
 }
 
 // Assemble connects the components of one host without starting them. If Certs
@@ -117,7 +106,7 @@ func Assemble(p Parts) *Node {
 			Host: host, Cluster: n.Cluster, Runtime: p.Runtime, Log: part("metrics"),
 			Addresses: func() map[string]string { return runningAt(n.Agent.Containers()) },
 		})
-		n.AddLoop(n.metrics.Run)
+		n.Loops.Metrics = n.metrics.Run
 	}
 	if p.Releases != nil {
 		r := *p.Releases
@@ -136,7 +125,7 @@ func Assemble(p Parts) *Node {
 	n.assembleRemoval(p)
 	if p.Others != nil {
 		n.discovery = adoption.NewDiscovery(host, n.Cluster, p.Others, part("adoption"))
-		n.AddLoop(n.discovery.Run)
+		n.Loops.Adoption = n.discovery.Run
 		n.Candidates = adoption.NewCandidates(host, n.Cluster, p.Others, probeForeign(p.Prober), p.Peers)
 	}
 	return n
@@ -150,11 +139,11 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o := *p.Certs
 		o.Host, o.Cluster, o.Log, o.Peers, o.Logger = host, n.Cluster, p.Log, p.Peers, part("certs")
 		n.Certs = certs.NewCertifier(o)
-		n.AddLoop(n.Certs.Run)
+		n.Loops.Certs = n.Certs.Run
 	}
 	if p.DiskMark != "" {
 		n.marker = diskmark.New(host, p.DiskMark, n.Cluster, part("storage"))
-		n.AddLoop(n.marker.Run)
+		n.Loops.DiskMark = n.marker.Run
 	}
 	n.assembleNetwork(p)
 	n.assembleNames(p)
@@ -173,7 +162,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		}
 		o.Spare = func() map[string]int64 { return problems.SpareDisk(n.view.Round().Facts) }
 		n.Tasks = tasks.NewRunner(o)
-		n.AddLoop(n.Tasks.Run)
+		n.Loops.Tasks = n.Tasks.Run
 	}
 	n.assembleArchiver(p)
 }
@@ -187,7 +176,7 @@ func (n *Node) assembleLeader(p Parts) {
 	}
 	if n.frames = n.newFrameCopier(p); n.frames != nil {
 		o.Inherit = n.frames.HandOver
-		n.AddLoop(n.frames.Run)
+		n.Loops.Frames = n.frames.Run
 	}
 	if n.Releases != nil {
 		o.Reachable = n.Releases.Reachable
@@ -204,7 +193,9 @@ func (n *Node) assembleLeader(p Parts) {
 		o.Memory = memory.Found
 		o.Outlook = func() (map[string]int, time.Time) { found := days.Outlook(); return found.Needed, found.FullAt }
 		o.Expected = days.Expected
-		n.addLeaderLoops(memory.Lead, days.Lead, previewer.Lead)
+		n.Loops.MemoryForecast = memory.Lead
+		n.Loops.DailyForecast = days.Lead
+		n.Loops.ScalingPreview = previewer.Lead
 	}
 	if n.health != nil {
 		log := p.Logger.With("part", "notify")
@@ -212,9 +203,10 @@ func (n *Node) assembleLeader(p Parts) {
 			Host: p.Self.Name, Cluster: n.Cluster, Alive: n.Alive, UIURL: p.UIURL, Log: log,
 			Problems: func() []problems.Problem { return problems.Find(n.Symptoms()) },
 		})
-		n.addLeaderLoops(notify.Watcher{Look: n.Symptoms, Log: proposer, Logger: log}.Lead, n.Notifier.Lead)
+		n.Loops.Alerts = notify.Watcher{Look: n.Symptoms, Log: proposer, Logger: log}.Lead
+		n.Loops.Notifier = n.Notifier.Lead
 		publisher := publish.Publisher{Cluster: n.Cluster, Look: n.Symptoms, Log: proposer, Logger: p.Logger.With("part", "publish")}
-		n.addLeaderLoops(publisher.Lead)
+		n.Loops.Publisher = publisher.Lead
 	}
 	n.assemblePool(p, proposer)
 	n.assembleMaintenance(p, proposer)
@@ -320,31 +312,15 @@ func (n *Node) reported(r exchange.Report) {
 
 // Run runs the node until the context is done or a component fails.
 func (n *Node) Run(ctx context.Context, edits <-chan specsync.Edit) error {
-	return RunAll(ctx, n.Loops(edits)...)
-}
-
-// Loops returns everything that a node runs, in the daemon and in the simulation.
-func (n *Node) Loops(edits <-chan specsync.Edit) []func(context.Context) error {
-	parts := []func(context.Context) error{
-		n.Cluster.Run, n.Agent.Run, n.Observer.Run, n.sender.Run, n.view.Run,
-		func(ctx context.Context) error { return n.sync.Run(ctx, edits) },
-		func(ctx context.Context) error { return n.Log.WhileLeader(ctx, n.Leader.Lead) },
-	}
-	if len(n.whileLeading) > 0 {
-		parts = append(parts, func(ctx context.Context) error {
-			return n.Log.WhileLeader(ctx, func(ctx context.Context) error { return RunAll(ctx, n.whileLeading...) })
-		})
-	}
-	return append(parts, n.always...)
-}
-
-// RunAll runs loops concurrently. The first error cancels the others and is returned.
-func RunAll(ctx context.Context, loops ...func(context.Context) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for _, run := range loops {
-		g.Go(func() error { return run(ctx) })
-	}
-	return g.Wait()
+	loops := n.Loops
+	loops.Registration = n.Cluster.Run
+	loops.Agent = n.Agent.Run
+	loops.Observer = n.Observer.Run
+	loops.Reports = n.sender.Run
+	loops.LeaderView = n.view.Run
+	loops.Planner = n.Leader.Lead
+	loops.ComposeFile = func(ctx context.Context) error { return n.sync.Run(ctx, edits) }
+	return follow.Host{CaughtUp: n.Cluster.CaughtUp(), WhileLeader: n.Log.WhileLeader}.Run(ctx, loops.table())
 }
 
 // Close releases what Assemble opened.

@@ -43,7 +43,7 @@ func (n *Node) assembleDatabases(p Parts) func() []exchange.Database {
 		n.Guard = locks.New(locks.Options{
 			Host: p.Self.Name, Cluster: n.Cluster, Open: p.Guard.Open, Clients: n.owners.Clients, Log: p.Logger.With("part", "locks"),
 		})
-		n.AddLoop(n.Guard.Run)
+		n.Loops.Locks = n.Guard.Run
 	}
 	if p.Databases == nil {
 		return nil
@@ -52,7 +52,7 @@ func (n *Node) assembleDatabases(p Parts) func() []exchange.Database {
 	o.Host, o.Cluster, o.Log = p.Self.Name, n.Cluster, p.Logger.With("part", "databases")
 	o.Addresses = func() map[string]string { return addressesOf(n.Agent.Containers(), n.Network) }
 	n.databases = databases.NewWatcher(o)
-	n.AddLoop(n.databases.Run)
+	n.Loops.Databases = n.databases.Run
 	return func() []exchange.Database {
 		_, news := n.databaseSamples()
 		return databases.Merge(n.databases.Fresh(), news)

@@ -33,5 +33,5 @@ func (n *Node) assembleHelpers(p Parts) {
 			return nil
 		},
 	})
-	n.AddLoop(n.Helpers.Run)
+	n.Loops.Helpers = n.Helpers.Run
 }

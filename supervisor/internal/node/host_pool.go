@@ -20,8 +20,8 @@ func (n *Node) assemblePool(p Parts, log pool.Log) {
 	if p.Tasks != nil {
 		m.Fingerprint = p.Tasks.Machine
 	}
-	n.AddLoop(m.Claim)
-	n.addLeaderLoops(m.Lead)
+	n.Loops.PoolClaim = m.Claim
+	n.Loops.Pool = m.Lead
 }
 
 // ProbePoolHost implements pool.Manager.Probe.

@@ -10,6 +10,6 @@ func (n *Node) assembleMaintenance(p Parts, log maintenance.Proposer) {
 	logger := p.Logger.With("part", "maintenance")
 	n.system = p.System
 	n.Maintenance = maintenance.Host{Name: p.Self.Name, Cluster: n.Cluster, System: p.System, Look: n.Symptoms, Log: logger}
-	n.AddLoop(n.Maintenance.Run)
-	n.addLeaderLoops(maintenance.Leader{Cluster: n.Cluster, Look: n.Symptoms, Log: log, Logger: logger}.Lead)
+	n.Loops.Maintenance = n.Maintenance.Run
+	n.Loops.MaintenanceRounds = maintenance.Leader{Cluster: n.Cluster, Look: n.Symptoms, Log: log, Logger: logger}.Lead
 }

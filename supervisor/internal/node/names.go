@@ -21,7 +21,7 @@ func (n *Node) assembleNetwork(p Parts) {
 	o.Tunneled = func(c state.Cluster) []state.Instance { return tunnel.Served(wantedTunnels(c), p.Self.Name) }
 	o.Balanced = n.balanced
 	n.Network = network.New(o)
-	n.AddLoop(n.Network.Run)
+	n.Loops.Network = n.Network.Run
 }
 
 // assembleNames creates the component that balances service names. It must follow assembleNetwork.
@@ -37,7 +37,7 @@ func (n *Node) assembleNames(p Parts) {
 	o.Containers = n.namedContainers
 	o.Relays = relayStatus{n.Network}
 	n.names = names.New(o)
-	n.AddLoop(n.names.Run)
+	n.Loops.Names = n.names.Run
 }
 
 func (n *Node) namedContainers() (all []names.Local, listed bool) {

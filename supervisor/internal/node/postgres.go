@@ -31,7 +31,7 @@ func (n *Node) assembleTunnels(p Parts) {
 		return all, listed
 	}
 	n.tunnels = tunnel.New(o)
-	n.AddLoop(n.tunnels.Run)
+	n.Loops.Tunnels = n.tunnels.Run
 }
 
 // tunnelTargets returns the containers on this host that the gateway and tunnels can lead to.
@@ -53,7 +53,7 @@ func (n *Node) assembleArchiver(p Parts) {
 	o.Derive = n.Certs.Derive
 	o.Machine = n.Tasks.Machine
 	n.archiver = pitr.New(o)
-	n.AddLoop(n.archiver.Run)
+	n.Loops.Archiver = n.archiver.Run
 }
 
 // assemblePairs creates the component that operates PostgreSQL primaries and standbys.
@@ -66,5 +66,5 @@ func (n *Node) assemblePairs(p Parts) {
 	o.Containers = n.tunnels.Containers
 	o.TunnelDir = n.tunnels.Dir
 	n.pairs = standby.New(o)
-	n.AddLoop(n.pairs.Run)
+	n.Loops.Pairs = n.pairs.Run
 }

@@ -4,10 +4,10 @@ import "github.com/supervisord/supervisord/supervisor/internal/containers/remova
 
 // assembleRemoval creates the component that carries out the removals of side projects.
 func (n *Node) assembleRemoval(p Parts) {
-	n.AddLoop(removal.Remover{
+	n.Loops.Removal = removal.Remover{
 		Host: p.Self.Name, Cluster: n.Cluster, Services: n.servicesWithContainers, Steps: p.Removal,
 		Log: p.Logger.With("part", "removal"),
-	}.Run)
+	}.Run
 }
 
 // servicesWithContainers implements removal.Remover.Services.

@@ -9,7 +9,7 @@ func (n *Node) assembleWaker(p *Parts) {
 	}
 	log := p.Logger.With("part", "wake")
 	n.Waker = wake.New(wake.Options{Host: p.Self.Name, Cluster: n.Cluster, Poll: p.Activity, Log: log})
-	n.AddLoop(n.Waker.Run)
+	n.Loops.Waker = n.Waker.Run
 	if p.Certs != nil {
 		o := *p.Certs
 		o.Pages = n.Waker.Handler(o.Pages)

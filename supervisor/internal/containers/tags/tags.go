@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/durable"
-	"github.com/supervisord/supervisord/supervisor/internal/fresh"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -49,7 +49,7 @@ type Mover struct {
 	mu   sync.Mutex
 	read sync.Once
 	// cluster is nil until Run starts.
-	cluster fresh.Cluster
+	cluster follow.Cluster
 	// pending lists the fetched images whose tag has not moved, oldest first. An entry is IMAGE=ID, with
 	// the ID that the tag had at the time of the fetch.
 	pending []string
@@ -73,7 +73,7 @@ func (m *Mover) After(fetch func(context.Context, string) error) func(context.Co
 }
 
 // Run moves tags as revisions become active, until ctx is canceled.
-func (m *Mover) Run(ctx context.Context, cluster fresh.Cluster) error {
+func (m *Mover) Run(ctx context.Context, cluster follow.Cluster) error {
 	m.mu.Lock()
 	m.cluster = cluster
 	m.mu.Unlock()
@@ -110,7 +110,7 @@ func (m *Mover) settle(ctx context.Context, fetched ...string) {
 	})
 	pending := slices.Concat(m.pending, fetched)
 	if m.cluster != nil && len(pending) > 0 {
-		c, current := fresh.State(m.cluster)
+		c, current := follow.State(m.cluster)
 		due := deployedByOwners(c)
 		pending = slices.DeleteFunc(pending, func(entry string) bool {
 			image, idAtFetch, _ := strings.Cut(entry, "=")

@@ -71,17 +71,14 @@ type worker struct {
 }
 
 // Run archives until ctx is canceled. The receivers keep running afterward.
+// The host must have caught up since the daemon started.
 func (v *Archiver) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	running := map[string]worker{}
 	for {
-		settled := v.Cluster.Settled()
 		c, changed := v.Cluster.Current()
-		var wanted map[string]func(context.Context)
-		if settled {
-			wanted = v.wanted(c)
-		}
+		wanted := v.wanted(c)
 		for key, w := range running {
 			select {
 			case <-w.done:
@@ -108,7 +105,7 @@ func (v *Archiver) Run(ctx context.Context) error {
 			})
 		}
 		var due <-chan time.Time
-		if len(running) > 0 || c.Archives.Len() > 0 || !settled {
+		if len(running) > 0 || c.Archives.Len() > 0 {
 			due = tick.Next(2 * time.Second)
 		}
 		select {

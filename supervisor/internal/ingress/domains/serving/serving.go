@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/internal/fresh"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -153,7 +153,7 @@ func hostsOf(c state.Cluster) (hosts []string) {
 // step updates the files and nginx, and returns the delay before the next step.
 func (s *Server) step(ctx context.Context, c state.Cluster) time.Duration {
 	// The host may have caught up since c was read.
-	latest, connected := fresh.State(s.cluster)
+	latest, connected := follow.State(s.cluster)
 	connected = connected && latest.DomainList.Version == c.DomainList.Version
 
 	err := s.store.load()

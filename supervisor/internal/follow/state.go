@@ -1,8 +1,4 @@
-// Package fresh reads the replicated state together with its freshness.
-//
-// A daemon starts from its last snapshot, and a partitioned host misses commits. Code that
-// removes what the state does not list must act only on a current state.
-package fresh
+package follow
 
 import "github.com/supervisord/supervisord/supervisor/state"
 
