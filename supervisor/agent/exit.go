@@ -80,6 +80,10 @@ func onlyIn(c state.Cluster, phase state.Phase, cmd state.Fail) state.Fail {
 // be committed, and would then stop the container of a second launch.
 func (a *Agent) failLaunch(ctx context.Context, c state.Cluster, cmd state.Fail) error {
 	for {
+		// A host of an earlier version can join between two attempts.
+		if !c.Supports(stateformat.HostProofs) {
+			cmd.Fault = ""
+		}
 		err := a.commit(ctx, onlyIn(c, state.Assigned, cmd))
 		if err == nil || errors.Is(err, state.ErrRefused) || ctx.Err() != nil {
 			return err

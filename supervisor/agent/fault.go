@@ -5,15 +5,12 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // launchFault classifies the error of a launch.
-func launchFault(c state.Cluster, err error) state.Fault {
+func launchFault(err error) state.Fault {
 	switch {
-	case !c.Supports(stateformat.HostProofs):
-		return ""
 	case strings.Contains(err.Error(), syscall.ENOSPC.Error()):
 		// Docker passes on only the text of a system error.
 		return state.FaultDiskFull

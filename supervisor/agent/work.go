@@ -173,7 +173,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 			return err
 		}
 		return a.failLaunch(ctx, c, state.Fail{
-			ID: i.ID, Reason: err.Error(), Fault: launchFault(c, err), NameTaken: errors.Is(err, ErrNameTaken),
+			ID: i.ID, Reason: err.Error(), Fault: launchFault(err), NameTaken: errors.Is(err, ErrNameTaken),
 			Blameless: errors.Is(err, ErrUnavailable) || errors.Is(err, ErrHeld),
 		})
 	}

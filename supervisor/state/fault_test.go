@@ -1,6 +1,23 @@
 package state
 
-import "testing"
+import (
+	"errors"
+	"testing"
+
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+)
+
+func TestFaultIsNotProposedToOlderHosts(t *testing.T) {
+	for format, want := range map[int]error{stateformat.Avoidance: ErrOlderHosts, stateformat.HostProofs: nil} {
+		c := New()
+		c.Hosts = c.Hosts.Put("a", Host{Name: "a", Format: format})
+		for _, cmd := range []Command{Fail{Fault: FaultNoImage}, AdvancePair{Step: StepError, Fault: FaultClone}} {
+			if err := c.CanPropose(cmd); !errors.Is(err, want) {
+				t.Errorf("%s in format %d: got %v, want %v", Kind(cmd), format, err, want)
+			}
+		}
+	}
+}
 
 func TestFaultOfAPairDoesNotDependOnWording(t *testing.T) {
 	p := Pair{Standby: Standby{Host: "b"}}

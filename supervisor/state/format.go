@@ -87,6 +87,9 @@ func formatOf(cmd Command) int {
 }
 
 func (cmd Fail) format() int {
+	if cmd.Fault != "" {
+		return stateformat.HostProofs
+	}
 	if cmd.OutOfMemory {
 		return stateformat.Avoidance
 	}

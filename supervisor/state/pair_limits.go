@@ -95,6 +95,9 @@ func (ch *change) restartStandby(p *Pair, needed ServerLimits) {
 }
 
 func (cmd AdvancePair) format() int {
+	if cmd.Fault != "" {
+		return stateformat.HostProofs
+	}
 	if cmd.Step == StepReached || cmd.Step == StepRewound {
 		return stateformat.Avoidance
 	}
