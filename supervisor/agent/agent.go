@@ -371,8 +371,8 @@ type work struct {
 func (w *work) start(ctx context.Context, a *Agent, c state.Cluster, ops []Op, now time.Time) {
 	for _, op := range ops {
 		key := op.Key()
-		pending := w.busy[key] || now.Before(w.notBefore[key])
-		if pending || (op.Kind == OpRevive && !w.revived.due(op.Container.ID, now)) {
+		mustWait := w.busy[key] || now.Before(w.notBefore[key])
+		if mustWait || (op.Kind == OpRevive && !w.revived.due(op.Container.ID, now)) {
 			continue
 		}
 		w.busy[key] = true

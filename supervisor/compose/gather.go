@@ -252,8 +252,8 @@ func (g *gatherer) mount(service string, m *state.Mount) {
 	name := path.Clean(m.Source)
 	at := place{"services", service}
 	ref, referenced := g.usage.references[[2]string{service, m.Target}]
-	ofHost := m.Type != types.VolumeTypeBind || g.usage.local[name]
-	if ofHost || (!referenced && !g.inProject(name) && !g.supplied(name)) {
+	exempt := m.Type != types.VolumeTypeBind || g.usage.local[name]
+	if exempt || (!referenced && !g.inProject(name) && !g.supplied(name)) {
 		return
 	}
 	if !m.ReadOnly {

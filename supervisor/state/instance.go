@@ -184,8 +184,8 @@ func (cmd Fail) apply(ch *change) error {
 		ch.failStandby(i, cmd.Reason)
 		return nil
 	}
-	stoppedService := cmd.Stopped && i.Role != RoleJob
-	if stoppedService || i.Phase == Parked || i.Returning() {
+	stoppedReplica := cmd.Stopped && i.Role != RoleJob
+	if stoppedReplica || i.Phase == Parked || i.Returning() {
 		ch.enter(i, Failed, cmd.Reason)
 		stopped := instanceEvent(EventInstanceFailed, i)
 		stopped.Reason = cmd.Reason
