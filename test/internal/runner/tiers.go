@@ -76,7 +76,7 @@ func releaseStages(c catalog, cores int) []stage {
 		realStage("addresses", c, "TestPortsAndAddresses|TestDatabaseFollowsAddresses", ""),
 		realStage("faults", c, "TestFaults", ""),
 		realStage("failover", c, "TestFailover", ""),
-		realStage("setup", c, "TestSetupGrows|TestSetupInterrupted|TestSetupUpgrades", ""),
+		realStage("setup", c, "TestSetupGrows|TestSetupInterrupted|TestSetupUpgrades", "-hosts.suite=trixie"),
 		realStage("upgrade", c, "TestMixedVersions", ""),
 		realStage("newest-Protocols", c, "TestProtocols", newestPlatform),
 		realStage("soak", c, "TestSoak", "-soak.scales=10 -soak.deploys=6 -soak.kills=3"),
