@@ -57,8 +57,7 @@ func Recorded(ctx context.Context, client *api.Client, name string, to time.Time
 	s := Service{Name: name, Limits: capacity.Limits{CPU: resources.CPULimit, Memory: resources.MemoryLimit}}
 	if detail.Policy != nil {
 		//lint:ignore SA1019 The client sets these fields; a policy from a file, which this one is compared with, has none.
-		detail.Policy.CPU = autoscale.Band{}
-		detail.Policy.Memory = autoscale.Band{}
+		detail.Policy.CPU, detail.Policy.Memory = autoscale.Band{}, autoscale.Band{}
 		s.Policy = *detail.Policy
 		s.autoscaled = true
 	}
