@@ -35,6 +35,8 @@ func (p *Plan) Describe(s Step) string {
 		return "test the tunnel"
 	case Install:
 		return "install the daemon"
+	case Verify:
+		return "check health after an earlier restart"
 	case Upgrade:
 		if sameVersion(h.running(), p.Version) {
 			return "reinstall and restart the daemon"
@@ -70,18 +72,22 @@ func (p *Plan) Caution(s Step) string {
 	return ""
 }
 
-// remedy returns the user's next step after an action has failed.
-func remedy(a Action) string {
+// remedy returns the user's next action after a step has failed.
+func remedy(s Step) string {
 	const repeat = ", and repeat this command"
-	switch a {
+	switch s.Action {
 	case Prepare, CreateKey:
 		return "check that apt-get update works on the host" + repeat
 	case Validate:
 		return "deploy a file that both versions accept" + repeat
 	case TestTunnel:
 		return fmt.Sprintf("allow UDP port %d between the hosts in your provider's firewall", tunnelPort) + repeat
-	case Upgrade, Advertise:
-		return "see supervisord status and journalctl -u supervisord on the host" + repeat + "; the remaining hosts were not restarted"
+	case Verify, Upgrade, Advertise:
+		next := "see supervisord status and journalctl -u supervisord on the host" + repeat + "; the remaining hosts were not restarted"
+		if s.Host.unverified() {
+			next += "; to accept the services as they are, first delete " + baselineFile + " on the host"
+		}
+		return next
 	case Join, Confirm:
 		return "see supervisord status on the host, allow TCP between the hosts in your provider's firewall" + repeat +
 			"; if the hosts share no network, add --wireguard"

@@ -51,6 +51,8 @@ type Facts struct {
 	Foreign string
 	// Unfinished reports whether an installation has failed or lost power.
 	Unfinished bool
+	// baseline is the content of baselineFile, or nil. A Runner keeps it up to date.
+	baseline baseline
 	// Cluster is empty until the daemon has started. Advertise is valid after init or join.
 	Cluster    string
 	Advertise  netip.AddrPort
@@ -81,6 +83,9 @@ type Listener struct{ Port, Program string }
 
 // established reports whether the host belongs to a cluster that must be kept.
 func (f *Facts) established() bool { return f.Advertise.IsValid() || f.HasProject }
+
+// unverified reports whether the check after the host's last restart has failed or was interrupted.
+func (f *Facts) unverified() bool { return f.baseline != nil && f.established() }
 
 // running returns the version of the daemon, or of the binary if the daemon is down.
 func (f *Facts) running() string {
@@ -144,6 +149,10 @@ func (f *Facts) set(name, value string, now time.Time) (err error) {
 		f.Sites = append(f.Sites, value)
 	case "setting":
 		f.Settings = append(f.Settings, value)
+	case "baseline":
+		if err := json.Unmarshal([]byte(value), &f.baseline); err != nil {
+			return fmt.Errorf("%s: %w", baselineFile, err)
+		}
 	case "status":
 		err = json.Unmarshal([]byte(value), &f.Status)
 	default:

@@ -22,26 +22,14 @@ const (
 	quietWait = 10 * time.Second
 )
 
-// view is the cluster as one host sees it.
-type view struct {
-	api.Status
-	standbys []api.Standby
-}
-
-func observe(ctx context.Context, h *Host) (v view, err error) {
-	if v.Status, err = query[api.Status](ctx, h, "report_status"); err != nil || len(v.Databases) == 0 {
-		return v, err
-	}
-	databases, err := query[api.Databases](ctx, h, "report_databases")
-	v.standbys = databases.Standbys
-	return v, err
-}
-
 // restart makes a change that restarts a daemon. The other hosts must be healthy before, and the host
 // must prove itself afterward.
 func (r *Runner) restart(ctx context.Context, h *Host, change func(context.Context, *Host) error) error {
 	if h.Status == nil || !h.established() {
-		return change(ctx, h)
+		if err := change(ctx, h); err != nil || !h.unverified() {
+			return err
+		}
+		return r.verify(ctx, h)
 	}
 	var before view
 	err := r.await(ctx, h, r.Timeout, 0, func(ctx context.Context) (err error) {
@@ -54,11 +42,19 @@ func (r *Runner) restart(ctx context.Context, h *Host, change func(context.Conte
 	if err != nil {
 		return fmt.Errorf("not started: %w", err)
 	}
+	if err := h.saveBaseline(ctx, h.baseline.with(before)); err != nil {
+		return fmt.Errorf("not started: %w", err)
+	}
 	if err := change(ctx, h); err != nil {
 		return err
 	}
+	return r.verify(ctx, h)
+}
+
+// verify waits until a restarted host is healthy and meets its baseline, and then removes the baseline.
+func (r *Runner) verify(ctx context.Context, h *Host) error {
 	var started time.Time
-	return r.await(ctx, h, r.Timeout, probation, func(ctx context.Context) error {
+	err := r.await(ctx, h, r.Timeout, probation, func(ctx context.Context) error {
 		after, err := observe(ctx, h)
 		if err != nil {
 			return err
@@ -67,8 +63,12 @@ func (r *Runner) restart(ctx context.Context, h *Host, change func(context.Conte
 		if started = after.StartedAt; !previous.IsZero() && !previous.Equal(started) {
 			return fmt.Errorf("the daemon on %s keeps restarting", h.Name)
 		}
-		return cmp.Or(checkVersion(after.Status, r.Plan.Version), checkHost(after.Status), checkNoLoss(before, after))
+		return cmp.Or(checkVersion(after.Status, r.Plan.Version), checkHost(after.Status), h.baseline.checkNoLoss(after))
 	})
+	if err != nil {
+		return err
+	}
+	return h.removeBaseline(ctx)
 }
 
 // checkOthers returns an error unless the other listed members are healthy.
@@ -77,7 +77,7 @@ func (r *Runner) checkOthers(ctx context.Context, h *Host) error {
 		if other == h || !other.established() {
 			continue
 		}
-		status, err := query[api.Status](ctx, other, "report_status")
+		status, err := query[api.Status](ctx, other, "report_status", nil)
 		if err != nil {
 			return fmt.Errorf("%s: %w", other.Name, err)
 		}
@@ -161,31 +161,6 @@ func checkIdle(s api.Status) error {
 	for _, service := range s.Services {
 		if service.Backup != nil && service.Backup.Task != nil {
 			return fmt.Errorf("a backup or restore of %s is running", service.Name)
-		}
-	}
-	return nil
-}
-
-// checkNoLoss returns an error if something that worked before a restart does not work after it.
-func checkNoLoss(before, after view) error {
-	for _, was := range before.Services {
-		at := slices.IndexFunc(after.Services, func(s api.Service) bool { return s.Name == was.Name })
-		if at < 0 || was.Job != nil || was.Schedule != nil {
-			continue
-		}
-		is := after.Services[at]
-		if is.Serving < min(was.Serving, is.Desired) {
-			return fmt.Errorf("%d of %d instances of %s are serving", is.Serving, is.Desired, is.Name)
-		}
-		if reason := is.Rejected[after.Host]; reason != "" && was.Rejected[after.Host] == "" {
-			return fmt.Errorf("nginx rejects the site of %s: %s", is.Name, reason)
-		}
-	}
-	const synchronous = "synchronous"
-	for _, is := range after.standbys {
-		wasReady := slices.ContainsFunc(before.standbys, func(s api.Standby) bool { return s.Service == is.Service && s.State == synchronous })
-		if wasReady && is.State != synchronous {
-			return fmt.Errorf("the standby of %s is %s", is.Service, is.State)
 		}
 	}
 	return nil

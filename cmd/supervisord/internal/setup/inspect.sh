@@ -38,8 +38,9 @@ record() {
 	[ ! -e "$state/membership.json" ] || sed -n "s/.*\"$1\": *\"\([^\"]*\)\".*/\1/p" "$state/membership.json"
 }
 
-report_status() { $program status --json; }
-report_databases() { $program databases --json; }
+report_status() { $program status --json ${side_project:+--project "$side_project"}; }
+report_databases() { $program databases --json ${side_project:+--project "$side_project"}; }
+report_projects() { $program projects --json; }
 
 inspect() {
 	lock
@@ -128,6 +129,7 @@ inspect_daemon() {
 	echo "advertise $(record advertise)"
 	if [ -e "$state/compose.json" ]; then echo project; fi
 	if [ -e $work/installing ]; then echo unfinished; fi
+	if [ -e $work/baseline.json ]; then printf 'baseline %s\n' "$(cat $work/baseline.json)"; fi
 	if [ -d "$state" ]; then echo "state $(du -sk "$state/" 2>/dev/null | cut -f1)"; fi
 	[ ! -e $settings ] || sed -En 's/^SUPERVISORD_(WAN|HOST_GRACE|PROJECT_SUBNETS|NGINX_RELOAD)=/setting &/p' $settings
 	# Users of the Python process manager often write a unit with this name.

@@ -32,6 +32,7 @@ const (
 	StartTunnel  Action = "start_tunnel"
 	TestTunnel   Action = "test_tunnel"
 	Install      Action = "install"
+	Verify       Action = "verify"
 	Upgrade      Action = "upgrade"
 	Advertise    Action = "advertise"
 	Join         Action = "join"
@@ -119,6 +120,13 @@ func (p *Plan) installs(h *Host) bool {
 // upgrades reports whether the installation restarts a daemon that the cluster relies on.
 func (p *Plan) upgrades(h *Host) bool { return p.installs(h) && h.established() && h.Status != nil }
 
+// verifies reports whether the check after a host's earlier restart needs its own step. If the host is the
+// next to restart, that restart may be the cure, and includes the check.
+func (p *Plan) verifies(h *Host) bool {
+	movesNext := p.advertises(h) && !slices.ContainsFunc(p.Hosts, p.upgrades)
+	return h.unverified() && !p.upgrades(h) && !movesNext
+}
+
 // copiesState reports whether a host's state is saved first. Only a single host can ever put it back.
 func (p *Plan) copiesState(h *Host) bool {
 	return p.upgrades(h) && len(h.Status.Hosts) == 1 && !sameVersion(h.running(), p.Version)
@@ -138,6 +146,7 @@ func (p *Plan) addSteps() {
 		p.add(TestTunnel, p.Hosts)
 	}
 	p.add(Install, p.where(func(h *Host) bool { return p.installs(h) && !p.upgrades(h) }))
+	p.add(Verify, p.where(p.verifies))
 	p.add(Upgrade, inRestartOrder(p.where(p.upgrades)))
 	p.add(Advertise, inRestartOrder(p.where(p.advertises)))
 	p.add(Join, p.where(p.joins))
@@ -152,16 +161,19 @@ func (p *Plan) add(action Action, hosts []*Host) {
 }
 
 // inRestartOrder puts an unhealthy host first, because the others would wait for it and the restart
-// may be its cure. The leader comes last, so that there is only one election.
+// may be its cure. An unverified host follows, so that a regression does not spread.
+// The leader comes last, so that there is only one election.
 func inRestartOrder(hosts []*Host) []*Host {
 	rank := func(h *Host) int {
 		switch {
 		case h.Status == nil || checkHost(*h.Status) != nil:
 			return 0
+		case h.unverified():
+			return 1
 		case h.Status.Raft.IsLeader:
-			return 2
+			return 3
 		}
-		return 1
+		return 2
 	}
 	slices.SortStableFunc(hosts, func(a, b *Host) int { return cmp.Compare(rank(a), rank(b)) })
 	return hosts

@@ -45,12 +45,12 @@ func form(hosts []*Host, version string) []*Host {
 	return hosts
 }
 
-// disruptions lists the steps that start or restart a daemon.
+// disruptions lists the steps that start, restart or verify a daemon.
 func disruptions(p *Plan) string {
 	var all []string
 	for _, s := range p.Steps {
 		switch s.Action {
-		case Install, Upgrade:
+		case Install, Verify, Upgrade:
 			all = append(all, fmt.Sprint(s.Action, " ", s.Host.Name))
 		case Advertise, Join:
 			all = append(all, fmt.Sprint(s.Action, " ", p.Addresses[s.Host].Addr()))
@@ -157,5 +157,27 @@ func TestSitesAndUnorderedBuildsNeedConsent(t *testing.T) {
 	q := Decide(hosts, Options{Version: current}).Questions
 	if len(q) != 2 || !strings.Contains(q[0], "older build") || !strings.Contains(q[1], "blog.conf") {
 		t.Errorf("questions: %q", q)
+	}
+}
+
+func TestUnverifiedHostComesFirst(t *testing.T) {
+	private := netip.MustParsePrefix("10.0.0.0/24")
+	for want, arrange := range map[string]func([]*Host, *Options){
+		"verify h1":                              func([]*Host, *Options) {},
+		"install h1, verify h1":                  func(h []*Host, _ *Options) { h[0].Status = nil },
+		"upgrade h1, upgrade h2":                 func(_ []*Host, o *Options) { o.Version = "0.22.0" },
+		"advertise 10.0.0.1, advertise 10.0.0.2": func(_ []*Host, o *Options) { o.Network = private },
+		"verify h1, upgrade h2, advertise 10.0.0.1, advertise 10.0.0.2": func(h []*Host, o *Options) {
+			h[1].Status.Version = "0.9.0"
+			o.Network = private
+		},
+	} {
+		hosts := form(bare(2), current)
+		hosts[0].baseline = baseline{}
+		o := Options{Version: current}
+		arrange(hosts, &o)
+		if got := disruptions(Decide(hosts, o)); got != want {
+			t.Errorf("steps %q, want %q", got, want)
+		}
 	}
 }

@@ -73,6 +73,7 @@ func (r *Runner) run(ctx context.Context, s Step) error {
 		StartTunnel:  r.startTunnel,
 		TestTunnel:   r.testTunnel,
 		Install:      r.install,
+		Verify:       r.verify,
 		Upgrade:      func(ctx context.Context, h *Host) error { return r.restart(ctx, h, r.install) },
 		Advertise:    func(ctx context.Context, h *Host) error { return r.restart(ctx, h, r.advertise) },
 		Join:         r.join,
@@ -85,7 +86,7 @@ func (r *Runner) run(ctx context.Context, s Step) error {
 	case ctx.Err() != nil:
 		return &Failure{URL: s.Host.URL, Cause: ctx.Err(), Next: "repeat this command to continue"}
 	}
-	return &Failure{URL: s.Host.URL, Cause: fmt.Errorf("%s: %w", r.Plan.Describe(s), err), Next: remedy(s.Action)}
+	return &Failure{URL: s.Host.URL, Cause: fmt.Errorf("%s: %w", r.Plan.Describe(s), err), Next: remedy(s)}
 }
 
 func (r *Runner) prepare(ctx context.Context, h *Host) error {
@@ -151,7 +152,7 @@ func (r *Runner) join(ctx context.Context, h *Host) error {
 	var invitation struct{ Token string }
 	// The first host may have just started.
 	err := r.await(ctx, h, r.Timeout, 0, func(ctx context.Context) (err error) {
-		invitation, err = query[struct{ Token string }](ctx, first, "create_token")
+		invitation, err = query[struct{ Token string }](ctx, first, "create_token", nil)
 		return err
 	})
 	if err != nil {
@@ -164,7 +165,7 @@ func (r *Runner) join(ctx context.Context, h *Host) error {
 
 func (r *Runner) confirm(ctx context.Context, h *Host) error {
 	err := r.await(ctx, h, r.Timeout, 0, func(ctx context.Context) error {
-		status, err := query[api.Status](ctx, h, "report_status")
+		status, err := query[api.Status](ctx, h, "report_status", nil)
 		if err != nil {
 			return err
 		}

@@ -123,3 +123,24 @@ func TestFirewalldRulesFollowTheInterfacesZone(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectionFindsTheBaselineUntilItIsRemoved(t *testing.T) {
+	const text = `{"web":{"serving":2}}`
+	for then, want := range map[string]bool{"true": true, "remove_baseline": false, "rm " + baselineFile: false} {
+		out := runFunction(t, "mkdir -p $work; save_baseline; "+then+"; inspect_daemon", variables{"baseline": text}, nil)
+		if strings.Contains(out, "\nbaseline "+text) != want {
+			t.Errorf("after %s: %q", then, out)
+		}
+	}
+}
+
+func TestReportsSelectOnlyASideProject(t *testing.T) {
+	for project, want := range map[string]string{
+		"":     "status --json\ndatabases --json",
+		"blog": "status --json --project blog\ndatabases --json --project blog",
+	} {
+		if got := runFunction(t, "program=echo; report_status; report_databases", variables{"side_project": project}, nil); got != want {
+			t.Errorf("ran %q, want %q", got, want)
+		}
+	}
+}

@@ -135,6 +135,15 @@ journal() {
 	return 1
 }
 
+save_baseline() {
+	printf '%s\n' "$baseline" >$work/baseline.new
+	sync $work/baseline.new
+	mv $work/baseline.new $work/baseline.json
+	sync $work
+}
+
+remove_baseline() { rm -f $work/baseline.json; }
+
 install_daemon() {
 	# install saves only the first main file that it replaces, but the user may have tuned ours.
 	if [ ! -e $work/installing ] && grep -qs lbconfig.Base /etc/nginx/nginx.conf; then
