@@ -17,6 +17,7 @@ func mayImport() map[string][]string {
 		"raftstore/pki":              {"internal/durable"},
 		"raftstore/wire":             {"raftstore/internal/raftlog", "raftstore/pki"},
 		"internal/durable":           nil,
+		"internal/hostaddr":          nil,
 		"internal/excerpt":           nil,
 		"internal/provision":         nil,
 		"internal/suggest":           nil,
@@ -58,7 +59,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/wording": {"internal/suggest", "supervisor/state"},
 		"supervisor/problems": {
-			"supervisor/internal/about", "supervisor/internal/ingress/routestats", "supervisor/wording",
+			"internal/hostaddr", "supervisor/internal/about", "supervisor/internal/ingress/routestats", "supervisor/wording",
 			"internal/suggest", "supervisor/internal/ingress/domains", "supervisor/internal/maintenance/absence",
 			"internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan",
 			"autoscale", "supervisor/capacity", "supervisor/internal/ingress/served", "supervisor/state",
@@ -87,7 +88,7 @@ func mayImport() map[string][]string {
 			"autoscale", "supervisor/capacity", "supervisor/exchange", "supervisor/plan", "supervisor/state", "supervisor/tick",
 		},
 		"supervisor/membership": {
-			"internal/durable", "internal/ctxtime", "raftstore", "raftstore/pki", "raftstore/wire",
+			"internal/hostaddr", "internal/durable", "internal/ctxtime", "raftstore", "raftstore/pki", "raftstore/wire",
 			"supervisor/exchange", "supervisor/seal", "supervisor/state", "supervisor/tick",
 		},
 		"supervisor/internal/storage/volumes":   {"supervisor/state"},
@@ -372,7 +373,7 @@ func mayImport() map[string][]string {
 			"internal/durable",
 		},
 		"cmd/supervisord/internal/console": {"internal/diskspace"},
-		"cmd/supervisord/internal/setup":   {"internal/ctxtime", "internal/provision", "supervisor/api", "supervisor/exchange", "supervisor/membership", "supervisor/problems"},
+		"cmd/supervisord/internal/setup":   {"internal/ctxtime", "internal/hostaddr", "internal/provision", "supervisor/api", "supervisor/exchange", "supervisor/membership", "supervisor/problems"},
 		"cmd/supervisord/internal/remote":  {"internal/durable", "internal/excerpt", "internal/textfile"},
 		"cmd/supervisord/internal/cli": {
 			"internal/suggest", "cmd/supervisord/internal/remote", "cmd/supervisord/internal/console",

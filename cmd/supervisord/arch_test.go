@@ -57,7 +57,7 @@ func ownedBy() map[string][]string {
 func pure() []string {
 	return []string{
 		"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/plan/internal/pool",
-		"internal/route", "supervisor/internal/about", "supervisor/internal/ingress/routestats",
+		"internal/hostaddr", "internal/route", "supervisor/internal/about", "supervisor/internal/ingress/routestats",
 		"supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains",
 		"supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff",
 		"supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "internal/suggest", "cmd/supervisord/internal/kubernetes",

@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
+
+	"github.com/supervisord/supervisord/internal/hostaddr"
 )
 
 // link is a network interface with its IPv4 addresses.
 type link struct {
+	name      string
 	flags     net.Flags
 	bridge    bool
 	addresses []net.IP
@@ -27,27 +30,23 @@ func defaultAddress(ctx context.Context) (net.IP, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the network interfaces: %w", err)
 	}
-	return preferPrivate(outbound, links), nil
+	return networkOf(outbound, links).Preferred().AsSlice(), nil
 }
 
-// preferPrivate returns the first private address that other hosts are likely to reach, or else outbound.
-func preferPrivate(outbound net.IP, links []link) net.IP {
-	if outbound.IsPrivate() {
-		return outbound
+func networkOf(outbound net.IP, links []link) hostaddr.Host {
+	convert := func(ip net.IP) netip.Addr {
+		a, _ := netip.AddrFromSlice(ip)
+		return a.Unmap()
 	}
+	h := hostaddr.Host{Outbound: convert(outbound)}
 	for _, l := range links {
-		// A bridge leads to containers or virtual machines, and a tunnel may lead only to the operator.
 		local := l.bridge || l.flags&(net.FlagLoopback|net.FlagPointToPoint) != 0
-		// A private address on the public interface is the provider's own, such as the anchor of a floating IP.
-		public := slices.ContainsFunc(l.addresses, outbound.Equal)
-		if local || public || l.flags&net.FlagRunning == 0 {
-			continue
-		}
-		if at := slices.IndexFunc(l.addresses, net.IP.IsPrivate); at >= 0 {
-			return l.addresses[at]
+		running := l.flags&net.FlagRunning != 0
+		for _, ip := range l.addresses {
+			h.Addresses = append(h.Addresses, hostaddr.Address{Link: l.name, IP: convert(ip), Shared: running && !local})
 		}
 	}
-	return outbound
+	return h
 }
 
 func hostLinks() (all []link, err error) {
@@ -61,7 +60,7 @@ func hostLinks() (all []link, err error) {
 			return nil, err
 		}
 		_, err = os.Stat(filepath.Join("/sys/class/net", i.Name, "bridge"))
-		l := link{flags: i.Flags, bridge: err == nil}
+		l := link{name: i.Name, flags: i.Flags, bridge: err == nil}
 		for _, a := range addresses {
 			if network, ok := a.(*net.IPNet); ok && network.IP.To4() != nil {
 				l.addresses = append(l.addresses, network.IP)

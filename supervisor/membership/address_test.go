@@ -7,7 +7,7 @@ import (
 
 func TestFirstHostPrefersAPrivateAddress(t *testing.T) {
 	on := func(flags net.Flags, addresses ...string) link {
-		l := link{flags: flags}
+		l := link{name: addresses[0], flags: flags}
 		for _, a := range addresses {
 			l.addresses = append(l.addresses, net.ParseIP(a))
 		}
@@ -28,7 +28,7 @@ func TestFirstHostPrefersAPrivateAddress(t *testing.T) {
 		{public, public, []link{outer, docker, tunnel, down}},
 		{"192.168.0.2", "192.168.0.2", []link{private, on(net.FlagRunning, "192.168.0.2")}},
 	} {
-		if got := preferPrivate(net.ParseIP(tc.outbound), tc.links); got.String() != tc.want {
+		if got := networkOf(net.ParseIP(tc.outbound), tc.links).Preferred(); got.String() != tc.want {
 			t.Errorf("%v: got %s, want %s", tc.links, got, tc.want)
 		}
 	}

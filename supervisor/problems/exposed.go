@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/hostaddr"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -18,7 +19,7 @@ const PortsUnfiltered Key = "ports_unfiltered"
 func publicInstances(v View) []Problem {
 	var public, unfiltered []string
 	for h := range v.Cluster.Hosts.Values() {
-		if a, err := netip.ParseAddr(h.Address); err == nil && onInternet(a) {
+		if a, err := netip.ParseAddr(h.Address); err == nil && hostaddr.IsPublic(a) {
 			public = append(public, h.Name)
 			if h.Format < stateformat.HostProofs {
 				unfiltered = append(unfiltered, h.Name)
@@ -49,10 +50,4 @@ func hasSite(c state.Cluster) bool {
 		}
 	}
 	return false
-}
-
-func onInternet(a netip.Addr) bool {
-	// VPNs and test networks use the ranges of RFC 6598 and RFC 2544.
-	reserved := netip.MustParsePrefix("100.64.0.0/10").Contains(a) || netip.MustParsePrefix("198.18.0.0/15").Contains(a)
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !reserved
 }

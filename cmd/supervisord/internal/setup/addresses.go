@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/supervisord/supervisord/internal/hostaddr"
 	"github.com/supervisord/supervisord/supervisor/membership"
 )
 
@@ -53,29 +54,18 @@ func (p *Plan) firstAddress() netip.Addr {
 	if p.First.Advertise.IsValid() {
 		return p.First.Advertise.Addr()
 	}
-	if slices.ContainsFunc(p.Hosts, func(h *Host) bool { return !h.privateAddress().IsValid() }) {
+	if slices.ContainsFunc(p.Hosts, func(h *Host) bool { return !h.network().Preferred().IsPrivate() }) {
 		return p.First.Outbound
 	}
-	return p.First.privateAddress()
+	return p.First.network().Preferred()
 }
 
-// privateAddress returns the address that init would prefer, if it is private.
-func (f *Facts) privateAddress() netip.Addr {
-	if f.Outbound.IsPrivate() {
-		return f.Outbound
-	}
+func (f *Facts) network() hostaddr.Host {
+	h := hostaddr.Host{Outbound: f.Outbound}
 	for _, a := range f.Addresses {
-		if ip := a.Prefix.Addr(); a.Kind == "ethernet" && ip.Is4() && ip.IsPrivate() && !f.isAnchor(a) {
-			return ip
-		}
+		h.Addresses = append(h.Addresses, hostaddr.Address{Link: a.Link, IP: a.Prefix.Addr(), Shared: a.Kind == "ethernet"})
 	}
-	return netip.Addr{}
-}
-
-// isAnchor reports whether a is a private address on the public interface, which only the provider uses.
-func (f *Facts) isAnchor(a Address) bool {
-	onOutbound := slices.ContainsFunc(f.Addresses, func(b Address) bool { return b.Link == a.Link && b.Prefix.Addr() == f.Outbound })
-	return onOutbound && a.Prefix.Addr().IsPrivate() && !f.Outbound.IsPrivate()
+	return h
 }
 
 func (f *Facts) addressIn(network netip.Prefix) (found netip.Addr) {
@@ -97,7 +87,7 @@ func (p *Plan) addressNear(h *Host, first netip.Addr) netip.Addr {
 	for bits := first.BitLen(); bits >= 8; bits-- {
 		for _, a := range h.Addresses {
 			ip := a.Prefix.Addr()
-			usable := ip == h.Outbound || (a.Kind != "bridge" && !h.isAnchor(a))
+			usable := ip == h.Outbound || (a.Kind != "bridge" && !h.network().IsAnchor(a.Link, ip))
 			if usable && ip.IsPrivate() == first.IsPrivate() && netip.PrefixFrom(first, bits).Contains(ip) {
 				return ip
 			}
@@ -119,6 +109,6 @@ func (p *Plan) peersOf(h *Host) (peers []netip.AddrPort) {
 // Public reports whether requests between the hosts cross a public network.
 func (p *Plan) Public() bool {
 	return len(p.Hosts) > 1 && slices.ContainsFunc(p.Hosts, func(h *Host) bool {
-		return p.Addresses[h].Addr() == h.Outbound && !h.Outbound.IsPrivate()
+		return hostaddr.IsPublic(p.Addresses[h].Addr())
 	})
 }

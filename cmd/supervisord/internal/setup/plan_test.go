@@ -181,3 +181,15 @@ func TestUnverifiedHostComesFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyInternetAddressesArePublic(t *testing.T) {
+	for network, want := range map[string]bool{"203.0.113.": true, "10.0.0.": false, "100.64.0.": false, "198.18.0.": false} {
+		hosts := bare(2)
+		for n, h := range hosts {
+			h.Outbound = netip.MustParseAddr(fmt.Sprint(network, n+1))
+		}
+		if got := Decide(form(hosts, current), Options{Version: current}).Public(); got != want {
+			t.Errorf("%s0/24: got %t", network, got)
+		}
+	}
+}
