@@ -7,4 +7,7 @@
 //
 // It never decides how many instances there are or where they run, and never
 // touches a container that does not belong to this cluster.
+//
+// diff.go derives the operations, and work.go dispatches them. launch.go creates
+// containers, retire.go drains and removes them, and stop.go signals them.
 package agent

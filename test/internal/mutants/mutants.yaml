@@ -205,7 +205,7 @@
 
 - name: drain-ignores-connections
   harm: A draining instance is stopped with requests in flight.
-  file: supervisor/agent/work.go
+  file: supervisor/agent/retire.go
   func: Agent.quiet
   find: n > 0
   with: "false"
