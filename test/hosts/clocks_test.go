@@ -103,7 +103,7 @@ func follow(s *scene) {
 		}
 		for _, one := range st.Hosts {
 			if off := one.ClockAhead < 0; off != (one.Name == s.Hosts[0].Name) {
-				return fmt.Sprintf("that of %s is %g s ahead", one.Name, one.ClockAhead)
+				return fmt.Sprintf("the clock of %s is %g s ahead", one.Name, one.ClockAhead)
 			}
 		}
 		return ""
@@ -122,7 +122,7 @@ func reportsWrongClock(s *scene, h *hosts.Host) {
 		}
 		for _, one := range st.Hosts {
 			if off := one.ClockAhead != 0; off != (one.Name == h.Name) {
-				return fmt.Sprintf("that of %s is %g s ahead", one.Name, one.ClockAhead)
+				return fmt.Sprintf("the clock of %s is %g s ahead", one.Name, one.ClockAhead)
 			}
 		}
 		return ""

@@ -245,7 +245,7 @@ func (s *scene) leader() *hosts.Host {
 				return ""
 			}
 		}
-		return "nobody leads"
+		return "the cluster has no leader"
 	})
 	return leader
 }

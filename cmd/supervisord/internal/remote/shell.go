@@ -29,7 +29,7 @@ type Shell struct {
 }
 
 const (
-	// outputMark separates a command's output from that of the user's login scripts.
+	// outputMark separates a command's output from the output of the user's login scripts.
 	outputMark = "supervisord-output"
 	// sshFailed is the exit code of ssh's own errors.
 	sshFailed = 255
