@@ -19,3 +19,10 @@ func TestAnInstanceWithoutItsImageNeedsABuild(t *testing.T) {
 		}
 	}
 }
+
+func TestALaunchOnAFullDiskNeedsSpace(t *testing.T) {
+	f := state.FailureStreak{Reason: agent.ErrNoImage.Error(), Fault: state.FaultDiskFull, Host: "b"}
+	if got := failureHint("web", f); !strings.Contains(got, "disk space on b") {
+		t.Errorf("the hint is %q", got)
+	}
+}

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -258,10 +259,13 @@ func (v View) missing(name string) (why, hint string) {
 
 const restoreImageHint = "if the image is built from source, run supervisord up --build; otherwise check that its registry has it"
 
-// failureHint returns the hint for a service's last failure. An instance without an image has no logs.
+// failureHint returns the hint for a service's last failure. An instance that never started has no logs.
 func failureHint(name string, f state.FailureStreak) string {
-	if f.LastFault() == state.FaultNoImage {
+	switch f.LastFault() {
+	case state.FaultNoImage:
 		return restoreImageHint
+	case state.FaultDiskFull:
+		return "free up disk space on " + cmp.Or(f.Host, "the host") + ", for example with docker image prune"
 	}
 	return "supervisord logs " + name
 }
