@@ -101,16 +101,20 @@ func BenchmarkStackMishaps(b *testing.B) {
 			m := startMishapStack(b, e)
 			m.measure(func() { m.fallSick("") })
 		})
-		b.Run(e.name+"-release", func(b *testing.B) {
-			image := versionImage(b, e, slices.Concat(e.good, e.bad)...)
-			var args []string
-			for _, service := range e.services {
-				args = append(args, "--image", service+"="+image)
-			}
-			m := startMishapStack(b, e)
-			m.measure(func() { m.timeDeploy("", args...) })
-		})
+		b.Run(e.name+"-release", func(b *testing.B) { measureStackDeploy(b, e, slices.Concat(e.good, e.bad)) })
+		b.Run(e.name+"-good", func(b *testing.B) { measureStackDeploy(b, e, e.good) })
 	}
+}
+
+// measureStackDeploy deploys an image that is built from the stack's sources with the given edits.
+func measureStackDeploy(b *testing.B, e exampleStack, edits []sourceEdit) {
+	image := versionImage(b, e, edits...)
+	var args []string
+	for _, service := range e.services {
+		args = append(args, "--image", service+"="+image)
+	}
+	m := startMishapStack(b, e)
+	m.measure(func() { m.timeDeploy("", args...) })
 }
 
 func startMishapStack(b *testing.B, e exampleStack) *mishapRig {
