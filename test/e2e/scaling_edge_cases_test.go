@@ -127,10 +127,10 @@ func (s *site) impatient(path string, rate float64, timeout time.Duration) (stop
 	return func() { cancel(); clients.Wait() }
 }
 
-// The release passes its health check but never responds to clients.
+// The release passes its health check but never responds to clients. The test runs alone, because
+// missing responses do not count against a canary while its host is overloaded.
 func TestACanaryThatHangsIsRemoved(t *testing.T) {
 	testenv.Release(t)
-	t.Parallel()
 	binary, _ := build(t)
 	file := `services:
   backend:
@@ -141,7 +141,7 @@ func TestACanaryThatHangsIsRemoved(t *testing.T) {
 	s.event(state.EventReleaseHealthy, "revision 1")
 	defer s.impatient("/cart", 40, 3*time.Second)()
 	s.deploys(file+"    environment: {HANGS_AT: /cart}\n", 0, "the canary receives", "--canary", "40%")
-	s.event(state.EventCanaryFailed, "the canary is slower")
+	s.event(state.EventCanaryFailed, "requests got no response")
 }
 
 // Requests queue up until nginx runs out of connections.
