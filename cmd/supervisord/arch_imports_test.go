@@ -75,7 +75,7 @@ func mayImport() map[string][]string {
 		"supervisor/compose/internal/proxyconf": nil,
 		"supervisor/internal/storage/tempname":  nil,
 		"supervisor/internal/stateformat":       nil,
-		"supervisor/internal/follow":            {"supervisor/state"},
+		"supervisor/internal/follow":            {"internal/ctxtime", "supervisor/state", "supervisor/tick"},
 		// Values that hosts exchange and that the API returns.
 		"supervisor/exchange": {
 			"supervisor/internal/ingress/routestats",
@@ -91,7 +91,7 @@ func mayImport() map[string][]string {
 			"internal/hostaddr", "internal/durable", "internal/ctxtime", "raftstore", "raftstore/pki", "raftstore/wire",
 			"supervisor/exchange", "supervisor/seal", "supervisor/state", "supervisor/tick",
 		},
-		"supervisor/internal/storage/volumes":   {"supervisor/state"},
+		"supervisor/internal/storage/volumes":   {"supervisor/internal/follow", "supervisor/state"},
 		"supervisor/internal/storage/dbversion": {"supervisor/state"},
 		"supervisor/specsync": {
 			"internal/durable", "supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state",
@@ -102,7 +102,7 @@ func mayImport() map[string][]string {
 			"supervisor/plan", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state", "supervisor/tick",
 		},
 		"supervisor/internal/busy":               {"supervisor/exchange", "supervisor/state"},
-		"supervisor/internal/storage/diskmark":   {"internal/ctxtime", "internal/durable", "supervisor/state"},
+		"supervisor/internal/storage/diskmark":   {"internal/durable", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/internal/storage/swapcommit": {"supervisor/state"},
 		"supervisor/tasks": {
 			"supervisor/internal/busy", "supervisor/internal/storage/swapcommit",
@@ -115,13 +115,16 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/appmetric":  {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage": {"supervisor/exchange", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state"},
-		"supervisor/databases":  {"internal/excerpt", "backup/dump", "supervisor/exchange", "supervisor/plan", "supervisor/state"},
+		"supervisor/databases": {
+			"backup/dump", "internal/excerpt", "supervisor/exchange", "supervisor/internal/follow", "supervisor/plan",
+			"supervisor/state",
+		},
 		"supervisor/certs": {
 			"internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone",
 			"supervisor/internal/ingress/domains/keeper", "supervisor/internal/ingress/domains/serving",
 			"supervisor/internal/follow", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state",
 		},
-		"supervisor/adoption": {"supervisor/exchange", "supervisor/state"},
+		"supervisor/adoption": {"supervisor/exchange", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/balance": {
 			"supervisor/internal/ingress/ranking",
 			"supervisor/internal/ingress/served", "internal/excerpt", "lbconfig", "lbconfig/accesslog",
@@ -132,7 +135,7 @@ func mayImport() map[string][]string {
 			"supervisor/exchange", "supervisor/session", "supervisor/state",
 		},
 		"supervisor/idle":                     {"supervisor/exchange", "supervisor/state", "supervisor/tick"},
-		"supervisor/images":                   {"internal/ctxtime", "supervisor/exchange", "supervisor/internal/follow", "supervisor/state"},
+		"supervisor/images":                   {"supervisor/exchange", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/release": {
 			"supervisor/internal/containers/tags",
@@ -155,10 +158,10 @@ func mayImport() map[string][]string {
 			"supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state",
 		},
 		"supervisor/engine": {
-			"internal/suggest", "internal/diskspace", "supervisor/internal/storage/tempname", "internal/ctxtime",
-			"supervisor/internal/redact", "internal/imagestream", "internal/quote", "internal/helper/volumetool",
-			"supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper", "supervisor/engine/progress",
-			"supervisor/exchange", "supervisor/release", "supervisor/session", "supervisor/state",
+			"internal/ctxtime", "internal/diskspace", "internal/helper/volumetool", "internal/imagestream", "internal/quote",
+			"internal/suggest", "supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper",
+			"supervisor/engine/progress", "supervisor/exchange", "supervisor/internal/follow", "supervisor/internal/redact",
+			"supervisor/internal/storage/tempname", "supervisor/release", "supervisor/session", "supervisor/state",
 		},
 		"supervisor/peer":        {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
 		"supervisor/api/page":    nil,
@@ -193,35 +196,39 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/domains/serving": {"internal/durable", "lbconfig", "supervisor/internal/follow", "supervisor/state"},
 
 		"supervisor/internal/postgres/pitr": {
-			"supervisor/internal/maintenance/absence", "internal/excerpt", "backup", "internal/ctxtime",
-			"supervisor/internal/sidecar", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/tunnel",
-			"supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state", "supervisor/tick",
-			"internal/durable",
+			"backup", "internal/ctxtime", "internal/durable", "internal/excerpt", "supervisor/internal/follow",
+			"supervisor/internal/maintenance/absence", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/tunnel",
+			"supervisor/internal/sidecar", "supervisor/internal/storage/witness", "supervisor/plan", "supervisor/state",
+			"supervisor/tick",
 		},
 		"supervisor/internal/storage/witness": {"backup", "internal/ctxtime", "supervisor/plan", "supervisor/state"},
 		"supervisor/internal/sidecar":         nil,
 		"supervisor/internal/postgres/tunnel": {
-			"supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state", "supervisor/tick",
+			"supervisor/internal/follow", "supervisor/internal/sidecar", "supervisor/plan", "supervisor/relay", "supervisor/state",
+			"supervisor/tick",
 		},
 		"supervisor/internal/ingress/dnszone": {"internal/textfile", "backup/sink", "supervisor/state"},
-		"supervisor/internal/pool":            {"internal/ctxtime", "internal/excerpt", "raftstore/pki", "supervisor/state", "supervisor/tick"},
-		"supervisor/internal/hook":            {"internal/excerpt"},
-		"supervisor/internal/pool/hetzner":    {"internal/ctxtime", "internal/textfile", "supervisor/internal/pool", "supervisor/state"},
-		"supervisor/internal/pool/program":    {"supervisor/internal/hook", "supervisor/internal/redact"},
+		"supervisor/internal/pool": {
+			"internal/ctxtime", "internal/excerpt", "raftstore/pki", "supervisor/internal/follow", "supervisor/state",
+			"supervisor/tick",
+		},
+		"supervisor/internal/hook":         {"internal/excerpt"},
+		"supervisor/internal/pool/hetzner": {"internal/ctxtime", "internal/textfile", "supervisor/internal/pool", "supervisor/state"},
+		"supervisor/internal/pool/program": {"supervisor/internal/hook", "supervisor/internal/redact"},
 		"supervisor/internal/ingress/publish": {
-			"internal/ctxtime", "internal/excerpt", "supervisor/internal/ingress/dnszone",
-			"supervisor/internal/hook", "supervisor/problems", "supervisor/state", "supervisor/tick",
+			"internal/ctxtime", "internal/excerpt", "supervisor/internal/follow", "supervisor/internal/hook",
+			"supervisor/internal/ingress/dnszone", "supervisor/problems", "supervisor/state",
 		},
 
 		"supervisor/internal/project": {
-			"supervisor/compose", "supervisor/exchange", "supervisor/internal/redact", "supervisor/seal", "supervisor/state",
-			"internal/durable",
+			"internal/durable", "supervisor/compose", "supervisor/exchange", "supervisor/internal/follow",
+			"supervisor/internal/redact", "supervisor/seal", "supervisor/state",
 		},
 		"internal/helper/lease":                 {"internal/durable", "internal/ctxtime"},
 		"supervisor/internal/postgres/admin":    {"internal/excerpt", "backup/dump", "supervisor/state"},
 		"supervisor/internal/containers/owners": {"internal/helper/origin"},
 		"supervisor/internal/postgres/locks": {
-			"internal/ctxtime", "internal/excerpt", "internal/quote", "internal/sqltext",
+			"internal/ctxtime", "internal/excerpt", "internal/quote", "internal/sqltext", "supervisor/internal/follow",
 			"supervisor/internal/postgres/admin", "supervisor/problems", "supervisor/state",
 		},
 		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},
@@ -233,7 +240,8 @@ func mayImport() map[string][]string {
 
 		"internal/helper/vip": {"internal/helper/listener", "internal/helper/origin"},
 		"supervisor/internal/names": {
-			"internal/durable", "internal/ctxtime", "internal/helper/vip", "supervisor/plan", "supervisor/state", "supervisor/tick",
+			"internal/ctxtime", "internal/durable", "internal/helper/vip", "supervisor/internal/follow", "supervisor/plan",
+			"supervisor/state",
 		},
 
 		"supervisor/internal/ingress/domains": {"internal/excerpt", "lbconfig", "supervisor/internal/ingress/allowance", "supervisor/state"},
@@ -245,15 +253,19 @@ func mayImport() map[string][]string {
 			"supervisor/internal/containers/priority", "supervisor/internal/storage/footprint", "supervisor/plan", "supervisor/state",
 		},
 		"supervisor/internal/postgres/rehearsal/sandbox": {
-			"backup", "backup/dump", "internal/ctxtime", "internal/diskspace", "internal/excerpt", "supervisor/exchange", "supervisor/state",
-			"supervisor/internal/postgres/admin", "supervisor/internal/postgres/rehearsal", "supervisor/internal/storage/footprint",
-			"supervisor/internal/storage/tempname",
+			"backup", "backup/dump", "internal/ctxtime", "internal/diskspace", "internal/excerpt", "supervisor/exchange",
+			"supervisor/internal/follow", "supervisor/internal/postgres/admin", "supervisor/internal/postgres/rehearsal",
+			"supervisor/internal/storage/footprint", "supervisor/internal/storage/tempname", "supervisor/state",
 		},
 
-		"supervisor/internal/containers/priority":  {"supervisor/state"},
-		"supervisor/internal/containers/removal":   {"internal/ctxtime", "internal/excerpt", "supervisor/state"},
-		"supervisor/internal/containers/keep":      {"internal/ctxtime", "internal/diskspace", "internal/durable", "supervisor/state"},
-		"supervisor/internal/containers/unapplied": {"supervisor/state"},
+		"supervisor/internal/containers/priority": {"supervisor/state"},
+		"supervisor/internal/containers/removal": {
+			"internal/ctxtime", "internal/excerpt", "supervisor/internal/follow", "supervisor/state",
+		},
+		"supervisor/internal/containers/keep": {
+			"internal/diskspace", "internal/durable", "supervisor/internal/follow", "supervisor/state",
+		},
+		"supervisor/internal/containers/unapplied": {"supervisor/internal/follow", "supervisor/state"},
 		"internal/composebuild":                    {"supervisor/compose", "supervisor/engine/build"},
 
 		"supervisor/internal/audit":        {"supervisor/state"},
@@ -296,14 +308,15 @@ func mayImport() map[string][]string {
 			"supervisor/internal/containers/depends", "supervisor/internal/containers/hooks", "supervisor/agent", "supervisor/state",
 		},
 		"supervisor/internal/maintenance": {
-			"supervisor/internal/about", "supervisor/internal/maintenance/proof",
-			"backup", "internal/ctxtime", "internal/excerpt", "supervisor/internal/maintenance/absence", "supervisor/plan",
-			"supervisor/problems", "supervisor/state", "supervisor/tick",
+			"backup", "internal/ctxtime", "internal/excerpt", "supervisor/internal/about", "supervisor/internal/follow",
+			"supervisor/internal/maintenance/absence", "supervisor/internal/maintenance/proof", "supervisor/plan",
+			"supervisor/problems", "supervisor/state",
 		},
 		"supervisor/internal/maintenance/absence": {"supervisor/state"},
 		"supervisor/internal/maintenance/proof":   {"supervisor/state"},
 		"supervisor/internal/maintenance/hostos": {
-			"internal/durable", "internal/ctxtime", "supervisor/internal/hook", "supervisor/internal/maintenance", "supervisor/problems",
+			"internal/durable", "supervisor/internal/follow", "supervisor/internal/hook", "supervisor/internal/maintenance",
+			"supervisor/problems", "supervisor/state",
 		},
 		"supervisor/internal/symptoms": {"supervisor/exchange", "supervisor/problems", "supervisor/state"},
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -69,36 +70,34 @@ const (
 
 // Run polls until the context is done.
 func (d *Discovery) Run(ctx context.Context) error {
+	return follow.WatchCurrent(ctx, d.cluster, d.NewStep())
+}
+
+// NewStep returns the step of Run, for the daemon's table of loops.
+func (d *Discovery) NewStep() follow.Step {
 	failing := false
-	var next time.Time
-	for {
-		c, changed := d.cluster.Current()
-		wait := shortInterval
-		if c.ID != "" && c.Spec.Revision > 0 && d.cluster.Connected() && c.CanPropose(state.Survey{}) == nil {
-			if wait = time.Until(next); wait <= 0 || d.unknown(c) {
-				err := d.look(ctx, c)
-				if err != nil && !failing && ctx.Err() == nil {
-					d.log.WarnContext(ctx, "cannot list docker compose containers", "err", err)
-				}
-				failing = err != nil
-				if wait = interval; err != nil || waits(c) {
-					wait = shortInterval
-				}
-				next = time.Now().Add(wait)
-			}
+	var next follow.Next
+	return func(ctx context.Context, c state.Cluster) follow.Next {
+		if c.ID == "" || c.Spec.Revision == 0 || c.CanPropose(state.Survey{}) != nil {
+			return follow.Next{}
 		}
-		if failing {
-			changed = nil
+		if time.Now().Before(next.At) && !d.unknown(c) {
+			return next
 		}
-		t := time.NewTimer(wait)
-		select {
-		case <-ctx.Done():
-			t.Stop()
-			return ctx.Err()
-		case <-changed:
-		case <-t.C:
+		err := d.look(ctx, c)
+		if err != nil && !failing && ctx.Err() == nil {
+			d.log.WarnContext(ctx, "cannot list docker compose containers", "err", err)
 		}
-		t.Stop()
+		failing = err != nil
+		switch {
+		case failing:
+			next = follow.After(shortInterval)
+		case waits(c):
+			next = follow.Within(shortInterval)
+		default:
+			next = follow.Within(interval)
+		}
+		return next
 	}
 }
 

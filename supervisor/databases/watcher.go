@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -102,8 +103,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 	watches := map[string]watch{}
 	var all sync.WaitGroup
 	defer all.Wait()
-	for {
-		c, changed := w.Cluster.Current()
+	return follow.Watch(ctx, w.Cluster, func(ctx context.Context, c state.Cluster) follow.Next {
 		wanted := w.servers(c)
 		for id, at := range watches {
 			if now, ok := wanted[id]; !ok || !reflect.DeepEqual(now, at.server) {
@@ -126,12 +126,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 				w.watch(whileWanted, id, s)
 			})
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		}
-	}
+		return follow.Next{}
+	})
 }
 
 // servers returns the servers that this host must watch, keyed by ID.

@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -32,25 +33,34 @@ type NetworkGC struct {
 
 // Run removes unused networks until ctx is canceled.
 func (g NetworkGC) Run(ctx context.Context) error {
+	return follow.WatchCurrent(ctx, gcCluster{g}, g.NewStep())
+}
+
+// gcCluster adapts a NetworkGC for package follow.
+type gcCluster struct{ gc NetworkGC }
+
+// Current implements follow.Cluster.
+func (c gcCluster) Current() (state.Cluster, <-chan struct{}) { return c.gc.Current() }
+
+// Connected reports whether the state is current.
+func (c gcCluster) Connected() bool { return c.gc.Connected() }
+
+// NewStep returns the step of Run, for the daemon's table of loops.
+func (g NetworkGC) NewStep() follow.Step {
 	var last neededNetworks
 	var swept time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(networksEvery):
-		}
-		needed, _ := g.needed()
+	return follow.Every(networksEvery, func(ctx context.Context, c state.Cluster) {
+		needed := networksNeededBy(c)
 		same := maps.Equal(needed.names, last.names) && maps.Equal(needed.projects, last.projects)
 		if same && time.Since(swept) < networksRetry {
-			continue
+			return
 		}
 		last = needed
 		swept = time.Now()
 		if err := g.Sweep(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnavailable) {
 			g.Engine.log.WarnContext(ctx, "cannot remove an unused network, retrying", "err", err)
 		}
-	}
+	})
 }
 
 // neededNetworks describes the networks to retain.
@@ -60,12 +70,7 @@ type neededNetworks struct {
 	projects map[string]bool
 }
 
-// needed returns the networks to retain, or false if all must be retained.
-func (g NetworkGC) needed() (neededNetworks, bool) {
-	if !g.Connected() {
-		return neededNetworks{}, false
-	}
-	c, _ := g.Current()
+func networksNeededBy(c state.Cluster) neededNetworks {
 	names := map[string]bool{}
 	projects := map[string]bool{}
 	for view := range c.Views() {
@@ -93,7 +98,7 @@ func (g NetworkGC) needed() (neededNetworks, bool) {
 			}
 		}
 	}
-	return neededNetworks{names, projects}, true
+	return neededNetworks{names, projects}
 }
 
 // Sweep removes the unused networks once. It leaves those that another tool's container is attached to.
@@ -102,10 +107,11 @@ func (g NetworkGC) Sweep(ctx context.Context) error {
 	// The state is read under the lock, so that it includes every revision that has been prepared.
 	e.preparing.Lock()
 	defer e.preparing.Unlock()
-	needed, known := g.needed()
-	if !known {
+	c, current := follow.State(gcCluster{g})
+	if !current {
 		return nil
 	}
+	needed := networksNeededBy(c)
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
 	ours := filters.NewArgs(filters.Arg("label", LabelCluster+"="+e.cluster))

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -43,31 +42,30 @@ func NewGC(c Cluster, remove func(ctx context.Context, image string) error, log 
 const retryDelay = 10 * time.Minute
 
 // Run removes retired images until ctx is canceled.
-func (g *GC) Run(ctx context.Context) error {
-	// Use a ticker so that frequent state changes do not postpone the retry.
-	again := time.NewTicker(retryDelay)
-	defer again.Stop()
+func (g *GC) Run(ctx context.Context) error { return follow.WatchCurrent(ctx, g.cluster, g.NewStep()) }
+
+// NewStep returns the step of Run, for the daemon's table of loops.
+func (g *GC) NewStep() follow.Step {
 	var seen []string
 	var projectChanges uint64
-	for {
-		c, changed := g.cluster.Current()
+	var retryAt time.Time
+	return func(ctx context.Context, c state.Cluster) follow.Next {
 		// A preview that is created and removed again retires images that are listed already.
-		if !slices.Equal(c.Retired, seen) || c.ProjectChanges != projectChanges {
-			seen = c.Retired
-			projectChanges = c.ProjectChanges
-			g.clean(ctx, c)
+		if slices.Equal(c.Retired, seen) && c.ProjectChanges == projectChanges && time.Now().Before(retryAt) {
+			return follow.Next{At: retryAt}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-again.C:
-			seen = nil
+		if !g.clean(ctx, c) {
+			return follow.Within(time.Second)
 		}
+		seen = c.Retired
+		projectChanges = c.ProjectChanges
+		retryAt = time.Now().Add(retryDelay)
+		return follow.Next{At: retryAt}
 	}
 }
 
-func (g *GC) clean(ctx context.Context, c state.Cluster) {
+// clean removes the unused images. It returns false if it was interrupted.
+func (g *GC) clean(ctx context.Context, c state.Cluster) bool {
 	images := unused(c)
 	for image := range g.done {
 		// The image may be deployed and retired again.
@@ -79,38 +77,26 @@ func (g *GC) clean(ctx context.Context, c state.Cluster) {
 		if g.done[image] {
 			continue
 		}
-		now, err := g.awaitCurrent(ctx)
-		if err != nil {
-			return
-		}
 		// Removals are slow, and a preview that is created again may have the same build.
+		now, current := follow.State(g.cluster)
+		if !current {
+			return false
+		}
 		if !slices.Contains(unused(now), image) {
 			continue
 		}
-		err = g.remove(ctx, image)
+		err := g.remove(ctx, image)
 		switch {
 		case err == nil:
 			g.done[image] = true
 			g.log.InfoContext(ctx, "removed an image that no retained release uses", "image", image)
 		case ctx.Err() != nil:
-			return
+			return false
 		case errors.Is(err, ErrUsed):
 			g.log.DebugContext(ctx, "an image that no retained release uses is still in use", "image", image)
 		default:
 			g.log.WarnContext(ctx, "cannot remove an image, retrying", "image", image, "err", err)
 		}
 	}
-}
-
-// awaitCurrent returns the state once it is current. A daemon replays old states after it starts, and
-// an image that was retired in an old state may have been deployed again.
-func (g *GC) awaitCurrent(ctx context.Context) (state.Cluster, error) {
-	for {
-		if c, current := follow.State(g.cluster); current {
-			return c, nil
-		}
-		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
-			return state.Cluster{}, err
-		}
-	}
+	return true
 }

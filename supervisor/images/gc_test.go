@@ -119,3 +119,23 @@ func TestOutdatedStateRemovesNoImage(t *testing.T) {
 		}
 	})
 }
+
+func TestHostThatFallsBehindDuringARemovalPostponesTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := state.Cluster{Retired: []string{"web:1", "web:2"}}
+		host := &lagging{old: c, current: c}
+		var removals atomic.Int32
+		go NewGC(host, func(context.Context, string) error {
+			removals.Add(1)
+			host.connected.Store(false)
+			return nil
+		}, slog.New(slog.DiscardHandler)).Run(t.Context())
+		for _, want := range []int32{1, 2} {
+			host.connected.Store(true)
+			time.Sleep(time.Minute)
+			if got := removals.Load(); got != want {
+				t.Errorf("got %d removals, want %d", got, want)
+			}
+		}
+	})
+}

@@ -25,7 +25,7 @@ func (s *Daemon) assembleSandbox() {
 			return named.Pin.Image, err
 		},
 	}
-	s.node.Loops.RehearsalImages = images.Run
+	s.node.Loops.RehearsalImages = images.NewStep()
 	s.sandbox = sandbox.NewHost(sandbox.Options{
 		Containers: sandboxContainers{s.engine, s.data, s.node.Tasks}, Connect: sandbox.Postgres(databaseContainers{s.engine}), Log: log,
 		Prepare: func(ctx context.Context, o rehearsal.Order) func() {

@@ -45,7 +45,7 @@ func (s *Daemon) addServingLoops(edits chan specsync.Edit) {
 	l.History = s.history.Run
 	l.Ports = s.runPorts
 	l.RaftWatch = s.store.Watch
-	l.System = s.system.Run
+	l.System = s.system.Step
 	l.Disks = s.disks.Run
 	if s.member != nil {
 		l.Membership = s.member.Run
@@ -63,19 +63,19 @@ func (s *Daemon) addEngineLoops() {
 	host := s.options.Host
 	log := s.options.Log
 	cluster := s.node.Cluster
-	l.Copies = func(ctx context.Context) error { return s.project.copies.Run(ctx, cluster.Settled) }
+	l.Copies = s.project.copies.NewStep(cluster.Settled)
 	l.OneOffs = s.engine.OneOffs().Sweep
 	l.VolumeMeter = volumes.Meter{
 		Host: host, Cluster: cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
-	}.Run
-	l.Unapplied = func(ctx context.Context) error { return s.unapplied().Run(ctx, cluster) }
-	l.ImageGC = images.NewGC(cluster, removeImage(s.engine), log.With("part", "images")).Run
+	}.NewStep()
+	l.Unapplied = s.unapplied().NewStep(cluster)
+	l.ImageGC = images.NewGC(cluster, removeImage(s.engine), log.With("part", "images")).NewStep()
 	l.JobImages = s.jobImages.Run
-	l.Tags = func(ctx context.Context) error { return s.tags.Run(ctx, cluster) }
-	l.NetworkGC = engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: cluster.Connected}.Run
+	l.Tags = s.tags.NewStep(cluster)
+	l.NetworkGC = engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: cluster.Connected}.NewStep()
 	keepLog := log.With("part", "keep")
-	l.KeepVolumes = keep.Volumes{Host: host, Cluster: cluster, Hold: s.data.HoldVolumes, Log: keepLog}.Run
-	l.KeepImages = keep.Images{Host: host, Cluster: cluster, Engine: s.engine, Store: s.imageCopies(), Log: keepLog}.Run
+	l.KeepVolumes = keep.Volumes{Host: host, Hold: s.data.HoldVolumes, Log: keepLog}.NewStep()
+	l.KeepImages = keep.Images{Host: host, Engine: s.engine, Store: s.imageCopies(), Log: keepLog}.NewStep()
 }
 
 // serveHosts serves other hosts and joining hosts.

@@ -20,8 +20,7 @@ const (
 	// CaughtUp starts a loop once the host has applied everything that was committed before the
 	// daemon started. The loop continues if the host loses its leader.
 	CaughtUp
-	// Current starts a loop as CaughtUp does. The host can fall behind at any time, even during
-	// a step, so the loop must also check before each action, for example with State.
+	// Current runs a Step only while the host has a leader and has applied all known commits.
 	Current
 	// Leader runs a loop whenever this host is the leader.
 	Leader
@@ -34,16 +33,26 @@ type Func func(context.Context) error
 type Loop struct {
 	Name  string
 	Needs Need
-	// Run is nil if this host lacks the component.
+	// A row has either Step or Run. Both are nil if this host lacks the component.
+	Step Step
+	// Run is for a loop that owns goroutines, has other inputs, or starts over in each term.
 	Run Func
 	// Alone lets a Leader loop start a new term without waiting for the other Leader loops to stop.
 	Alone bool
 }
 
+// Replica is a Cluster that can lag.
+type Replica interface {
+	Cluster
+	// Connected reports whether the state is current.
+	Connected() bool
+	// CaughtUp is closed once the host has caught up since the daemon started.
+	CaughtUp() <-chan struct{}
+}
+
 // Host runs the loops of one host.
 type Host struct {
-	// CaughtUp is closed once the host has caught up since the daemon started.
-	CaughtUp <-chan struct{}
+	Cluster Replica
 	// WhileLeader calls a function in each term in which this host is the leader.
 	WhileLeader func(context.Context, func(context.Context) error) error
 }
@@ -52,16 +61,19 @@ type Host struct {
 func (h Host) Run(ctx context.Context, loops []Loop) error {
 	var all, leading []Func
 	for _, l := range loops {
+		run := h.funcOf(l)
 		switch {
-		case l.Run == nil:
+		case run == nil:
+		case l.Needs == Current && l.Step == nil:
+			return fmt.Errorf("loop %q needs a current state, so it must have a Step", l.Name)
 		case l.Needs == AnyState:
-			all = append(all, l.Run)
+			all = append(all, run)
 		case l.Needs == CaughtUp, l.Needs == Current:
-			all = append(all, h.afterCatchingUp(l.Run))
+			all = append(all, h.afterCatchingUp(run))
 		case l.Needs == Leader && l.Alone:
-			all = append(all, h.asLeader(l.Run))
+			all = append(all, h.asLeader(run))
 		case l.Needs == Leader:
-			leading = append(leading, l.Run)
+			leading = append(leading, run)
 		default:
 			return fmt.Errorf("loop %q does not specify the state that it needs", l.Name)
 		}
@@ -73,12 +85,22 @@ func (h Host) Run(ctx context.Context, loops []Loop) error {
 	return runAll(ctx, all)
 }
 
+func (h Host) funcOf(l Loop) Func {
+	switch {
+	case l.Step == nil:
+		return l.Run
+	case l.Needs == Current:
+		return func(ctx context.Context) error { return WatchCurrent(ctx, h.Cluster, l.Step) }
+	}
+	return func(ctx context.Context) error { return Watch(ctx, h.Cluster, l.Step) }
+}
+
 func (h Host) afterCatchingUp(run Func) Func {
 	return func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-h.CaughtUp:
+		case <-h.Cluster.CaughtUp():
 			return run(ctx)
 		}
 	}

@@ -10,9 +10,14 @@ type Cluster interface {
 
 // State returns the state and reports whether the state can be trusted to be current.
 func State(cluster Cluster) (c state.Cluster, current bool) {
+	c, _, current = read(cluster)
+	return c, current
+}
+
+func read(cluster Cluster) (c state.Cluster, changed <-chan struct{}, current bool) {
 	// The order matters, because the host can catch up between the two calls.
 	host, canLag := cluster.(interface{ Connected() bool })
 	current = !canLag || host.Connected()
-	c, _ = cluster.Current()
-	return c, current
+	c, changed = cluster.Current()
+	return c, changed, current
 }

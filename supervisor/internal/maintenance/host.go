@@ -10,9 +10,9 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // System is this host's operating system.
@@ -56,33 +56,21 @@ type Host struct {
 	Log  *slog.Logger
 }
 
-// Run works until ctx is canceled.
-func (h Host) Run(ctx context.Context) error {
-	for {
-		// An outdated state could repeat an update, or reboot after the round has stopped.
-		current := h.Cluster.Connected()
-		c, changed := h.Cluster.Current()
-		self, _ := c.Hosts.Get(h.Name)
-		var next <-chan time.Time
-		if c.Maintenance.Holds(h.Name) || self.AutoResume || self.Reboot.InProgress() {
-			changed = nil
-			next = tick.Next(time.Second)
-		}
-		if next != nil && current {
-			if err := h.step(ctx, c, self); err != nil && ctx.Err() == nil && !errors.Is(err, state.ErrRefused) {
-				h.Log.WarnContext(ctx, "a step of the maintenance failed, retrying", "err", err)
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-next:
-		}
+// Step needs a current state. An outdated state could repeat an update, or reboot after the round has stopped.
+func (h Host) Step(ctx context.Context, c state.Cluster) follow.Next {
+	self, _ := c.Hosts.Get(h.Name)
+	involved := c.Maintenance.Holds(h.Name) || self.AutoResume || self.Reboot.InProgress()
+	if !involved {
+		return follow.Next{}
 	}
+	next := follow.Tick(time.Second)
+	if err := h.advance(ctx, c, self); err != nil && ctx.Err() == nil && !errors.Is(err, state.ErrRefused) {
+		h.Log.WarnContext(ctx, "a step of the maintenance failed, retrying", "err", err)
+	}
+	return next
 }
 
-func (h Host) step(ctx context.Context, c state.Cluster, self state.Host) error {
+func (h Host) advance(ctx context.Context, c state.Cluster, self state.Host) error {
 	m := c.Maintenance
 	boot := h.System.Facts().Boot
 	end := state.AdvanceMaintenance{ID: m.ID, Host: h.Name, Phase: m.Phase}

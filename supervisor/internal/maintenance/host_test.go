@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/statetest"
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -68,8 +69,8 @@ func TestHostUpdatesAndRebootsOnlyInItsTurn(t *testing.T) {
 		expect := statetest.Rules(t, healthy, func(s *scene) string {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Microsecond)
 			defer cancel()
-			if err := s.hostC().Run(ctx); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("Run returned %v", err)
+			if err := follow.WatchCurrent(ctx, &s.system, s.hostC().Step); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("the loop returned %v", err)
 			}
 			return fmt.Sprint(s.system.did)
 		})

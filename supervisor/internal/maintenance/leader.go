@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Proposer commits commands.
@@ -41,23 +41,16 @@ const reportTime = 5 * time.Second
 
 // Lead runs until ctx is canceled, which happens when leadership is lost.
 func (l Leader) Lead(ctx context.Context) error {
-	for began := time.Now(); ; {
-		c, changed := l.Cluster.Current()
-		var next <-chan time.Time
+	began := time.Now()
+	return follow.Watch(ctx, l.Cluster, func(ctx context.Context, c state.Cluster) (next follow.Next) {
 		if m := c.Maintenance; c.Spec.Maintenance != nil || m.Phase != "" || !m.Next.IsZero() {
-			changed = nil
-			next = tick.Next(time.Second)
+			next = follow.Tick(time.Second)
 			if time.Since(began) >= reportTime {
 				l.step(ctx, c)
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-next:
-		}
-	}
+		return next
+	})
 }
 
 func (l Leader) step(ctx context.Context, c state.Cluster) {

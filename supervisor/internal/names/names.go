@@ -17,10 +17,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/helper/vip"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Cluster provides this host's copy of the replicated state.
@@ -179,24 +178,16 @@ func (n *Names) Run(ctx context.Context) error {
 func (n *Names) each(ctx context.Context, verb string, do func(context.Context) error) error {
 	// settle coalesces bursts of state changes.
 	const settle = 5 * time.Millisecond
-	for logged := ""; ; {
-		_, changed := n.Cluster.Current()
+	logged := ""
+	return follow.Watch(ctx, n.Cluster, func(ctx context.Context, _ state.Cluster) follow.Next {
 		if err := do(ctx); err == nil {
 			logged = ""
 		} else if err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
 			n.Log.WarnContext(ctx, "cannot "+verb+" the load balancer of a service name, retrying", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-			if err := ctxtime.Sleep(ctx, settle); err != nil {
-				return err
-			}
-		case <-tick.Next(time.Second):
-		}
-	}
+		return follow.Next{At: follow.Tick(time.Second).At, Debounce: settle}
+	})
 }
 
 // view is the state and this host's running containers at one moment.

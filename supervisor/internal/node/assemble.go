@@ -125,7 +125,7 @@ func Assemble(p Parts) *Node {
 	n.assembleRemoval(p)
 	if p.Others != nil {
 		n.discovery = adoption.NewDiscovery(host, n.Cluster, p.Others, part("adoption"))
-		n.Loops.Adoption = n.discovery.Run
+		n.Loops.Adoption = n.discovery.NewStep()
 		n.Candidates = adoption.NewCandidates(host, n.Cluster, p.Others, probeForeign(p.Prober), p.Peers)
 	}
 	return n
@@ -143,7 +143,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 	}
 	if p.DiskMark != "" {
 		n.marker = diskmark.New(host, p.DiskMark, n.Cluster, part("storage"))
-		n.Loops.DiskMark = n.marker.Run
+		n.Loops.DiskMark = n.marker.Step
 	}
 	n.assembleNetwork(p)
 	n.assembleNames(p)
@@ -320,7 +320,7 @@ func (n *Node) Run(ctx context.Context, edits <-chan specsync.Edit) error {
 	loops.LeaderView = n.view.Run
 	loops.Planner = n.Leader.Lead
 	loops.ComposeFile = func(ctx context.Context) error { return n.sync.Run(ctx, edits) }
-	return follow.Host{CaughtUp: n.Cluster.CaughtUp(), WhileLeader: n.Log.WhileLeader}.Run(ctx, loops.table())
+	return follow.Host{Cluster: n.Cluster, WhileLeader: n.Log.WhileLeader}.Run(ctx, loops.table())
 }
 
 // Close releases what Assemble opened.

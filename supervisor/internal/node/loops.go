@@ -23,7 +23,7 @@ func (l Loops) everyHost() []follow.Loop {
 		{Name: "database monitor", Needs: follow.AnyState, Run: l.Databases},
 		{Name: "migration guard", Needs: follow.AnyState, Run: l.Locks},
 		{Name: "waker", Needs: follow.AnyState, Run: l.Waker},
-		{Name: "pool claim", Needs: follow.AnyState, Run: l.PoolClaim},
+		{Name: "pool claim", Needs: follow.AnyState, Step: l.PoolClaim},
 
 		// These loops check the state themselves, because only a part of their work must wait.
 		{Name: "agent", Needs: follow.AnyState, Run: l.Agent},
@@ -32,15 +32,15 @@ func (l Loops) everyHost() []follow.Loop {
 		{Name: "service names", Needs: follow.AnyState, Run: l.Names},
 		{Name: "standbys and leases", Needs: follow.AnyState, Run: l.Pairs},
 		{Name: "outdated helpers", Needs: follow.AnyState, Run: l.Helpers},
-		{Name: "disk mark", Needs: follow.AnyState, Run: l.DiskMark},
 		{Name: "compose file sync", Needs: follow.AnyState, Run: l.ComposeFile},
 
 		{Name: "tasks", Needs: follow.CaughtUp, Run: l.Tasks},
 		{Name: "WAL archiver", Needs: follow.CaughtUp, Run: l.Archiver},
-		{Name: "tunnels", Needs: follow.Current, Run: l.Tunnels},
-		{Name: "project removal", Needs: follow.Current, Run: l.Removal},
-		{Name: "adoption", Needs: follow.Current, Run: l.Adoption},
-		{Name: "host maintenance", Needs: follow.Current, Run: l.Maintenance},
+		{Name: "disk mark", Needs: follow.Current, Step: l.DiskMark},
+		{Name: "tunnels", Needs: follow.Current, Step: l.Tunnels},
+		{Name: "project removal", Needs: follow.Current, Step: l.Removal},
+		{Name: "adoption", Needs: follow.Current, Step: l.Adoption},
+		{Name: "host maintenance", Needs: follow.Current, Step: l.Maintenance},
 	}
 }
 
@@ -71,7 +71,7 @@ func (l Loops) realHost() []follow.Loop {
 		{Name: "host health", Needs: follow.AnyState, Run: l.Health},
 		{Name: "Raft log watcher", Needs: follow.AnyState, Run: l.RaftWatch},
 		{Name: "one-off container collector", Needs: follow.AnyState, Run: l.OneOffs},
-		{Name: "operating system", Needs: follow.AnyState, Run: l.System},
+		{Name: "operating system", Needs: follow.AnyState, Step: l.System},
 		{Name: "disk watcher", Needs: follow.AnyState, Run: l.Disks},
 		{Name: "job images", Needs: follow.AnyState, Run: l.JobImages},
 		{Name: "idle watcher", Needs: follow.AnyState, Run: l.Idle},
@@ -79,18 +79,18 @@ func (l Loops) realHost() []follow.Loop {
 		{Name: "shutdown", Needs: follow.AnyState, Run: l.Shutdown},
 
 		// These loops check the state themselves, because only a part of their work must wait.
-		{Name: "mounted files", Needs: follow.AnyState, Run: l.Copies},
+		{Name: "mounted files", Needs: follow.AnyState, Step: l.Copies},
 		{Name: "port filter", Needs: follow.AnyState, Run: l.Ports},
 		{Name: "history", Needs: follow.AnyState, Run: l.History},
 
-		{Name: "rehearsal image collector", Needs: follow.CaughtUp, Run: l.RehearsalImages},
-		{Name: "image collector", Needs: follow.Current, Run: l.ImageGC},
-		{Name: "network collector", Needs: follow.Current, Run: l.NetworkGC},
-		{Name: "tag mover", Needs: follow.Current, Run: l.Tags},
-		{Name: "volume meter", Needs: follow.Current, Run: l.VolumeMeter},
-		{Name: "unapplied settings", Needs: follow.Current, Run: l.Unapplied},
-		{Name: "volumes of sleeping services", Needs: follow.Current, Run: l.KeepVolumes},
-		{Name: "images of sleeping services", Needs: follow.Current, Run: l.KeepImages},
+		{Name: "rehearsal image collector", Needs: follow.CaughtUp, Step: l.RehearsalImages},
+		{Name: "image collector", Needs: follow.Current, Step: l.ImageGC},
+		{Name: "network collector", Needs: follow.Current, Step: l.NetworkGC},
+		{Name: "tag mover", Needs: follow.Current, Step: l.Tags},
+		{Name: "volume meter", Needs: follow.Current, Step: l.VolumeMeter},
+		{Name: "unapplied settings", Needs: follow.Current, Step: l.Unapplied},
+		{Name: "volumes of sleeping services", Needs: follow.Current, Step: l.KeepVolumes},
+		{Name: "images of sleeping services", Needs: follow.Current, Step: l.KeepImages},
 	}
 }
 
@@ -105,21 +105,21 @@ type Loops struct {
 	Databases    follow.Func
 	Locks        follow.Func
 	Waker        follow.Func
-	PoolClaim    follow.Func
+	PoolClaim    follow.Step
 	Agent        follow.Func
 	Certs        follow.Func
 	Network      follow.Func
 	Names        follow.Func
 	Pairs        follow.Func
 	Helpers      follow.Func
-	DiskMark     follow.Func
+	DiskMark     follow.Step
 	ComposeFile  follow.Func
 	Tasks        follow.Func
 	Archiver     follow.Func
-	Tunnels      follow.Func
-	Removal      follow.Func
-	Adoption     follow.Func
-	Maintenance  follow.Func
+	Tunnels      follow.Step
+	Removal      follow.Step
+	Adoption     follow.Step
+	Maintenance  follow.Step
 
 	Planner           follow.Func
 	MemoryForecast    follow.Func
@@ -140,21 +140,21 @@ type Loops struct {
 	Health          follow.Func
 	RaftWatch       follow.Func
 	OneOffs         follow.Func
-	System          follow.Func
+	System          follow.Step
 	Disks           follow.Func
 	JobImages       follow.Func
 	Idle            follow.Func
 	HandOver        follow.Func
 	Shutdown        follow.Func
-	Copies          follow.Func
+	Copies          follow.Step
 	Ports           follow.Func
 	History         follow.Func
-	RehearsalImages follow.Func
-	ImageGC         follow.Func
-	NetworkGC       follow.Func
-	Tags            follow.Func
-	VolumeMeter     follow.Func
-	Unapplied       follow.Func
-	KeepVolumes     follow.Func
-	KeepImages      follow.Func
+	RehearsalImages follow.Step
+	ImageGC         follow.Step
+	NetworkGC       follow.Step
+	Tags            follow.Step
+	VolumeMeter     follow.Step
+	Unapplied       follow.Step
+	KeepVolumes     follow.Step
+	KeepImages      follow.Step
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -21,28 +19,23 @@ import (
 const (
 	removeNothingByState = `Registration Observer Reports LeaderView Frames Metrics Databases Locks Waker PoolClaim
 		FileWatcher API PeerAPI Watchdog Announce Health RaftWatch OneOffs System Disks JobImages Idle HandOver Shutdown`
-	decideForThemselves = `Agent Certs Network Names Pairs Helpers DiskMark ComposeFile Copies Ports History Membership`
+	decideForThemselves = `Agent Certs Network Names Pairs Helpers ComposeFile Copies Ports History Membership`
 )
 
-// snapshot is an old state that does not report its age, so only the table can hold a loop back.
-type snapshot struct{ state.Cluster }
+// startingHost does not report that its state is old, so only the wait for CaughtUp holds a loop back.
+type startingHost struct{ caughtUp chan struct{} }
 
-func (s snapshot) Current() (state.Cluster, <-chan struct{}) { return s.Cluster, nil }
+func (startingHost) Current() (state.Cluster, <-chan struct{}) { return state.New(), nil }
+func (startingHost) Connected() bool                           { return true }
+func (h startingHost) CaughtUp() <-chan struct{}               { return h.caughtUp }
 
-func TestHostWithOldSnapshotAndNoLeaderRemovesNothing(t *testing.T) {
+func TestEachLoopWaitsForTheStateThatItNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		old := snapshot{state.New()}
-		old.Retired = []string{"web:1-0123456789ab"}
-		var removed atomic.Bool
-		remove := func(context.Context, string) error {
-			removed.Store(true)
-			return nil
-		}
-		loops := Loops{ImageGC: images.NewGC(old, remove, slog.New(slog.DiscardHandler)).Run}
+		var loops Loops
 		starts := countStarts(&loops)
 		caughtUp := make(chan struct{})
 		elected := make(chan struct{})
-		host := follow.Host{CaughtUp: caughtUp, WhileLeader: func(ctx context.Context, lead func(context.Context) error) error {
+		host := follow.Host{Cluster: startingHost{caughtUp}, WhileLeader: func(ctx context.Context, lead func(context.Context) error) error {
 			<-elected
 			return lead(ctx)
 		}}
@@ -57,15 +50,9 @@ func TestHostWithOldSnapshotAndNoLeaderRemovesNothing(t *testing.T) {
 				t.Errorf("%s started on an old snapshot: %t, want %t", name, started, !started)
 			}
 		}
-		if removed.Load() {
-			t.Error("an image was removed on an old snapshot")
-		}
 
 		close(caughtUp)
 		synctest.Wait()
-		if !removed.Load() {
-			t.Error("the image remains after the host has caught up")
-		}
 		if starts["Planner"].Load() > 0 || starts["Pool"].Load() > 0 {
 			t.Error("a follower runs the leader's loops")
 		}
@@ -91,14 +78,18 @@ func countStarts(loops *Loops) map[string]*atomic.Int32 {
 	for i := range fields.NumField() {
 		count := new(atomic.Int32)
 		starts[fields.Type().Field(i).Name] = count
-		run := fields.Field(i).Interface().(follow.Func)
-		fields.Field(i).Set(reflect.ValueOf(func(ctx context.Context) error {
-			count.Add(1)
-			if run == nil {
+		switch loop := fields.Field(i).Addr().Interface().(type) {
+		case *follow.Func:
+			*loop = func(context.Context) error {
+				count.Add(1)
 				return nil
 			}
-			return run(ctx)
-		}))
+		case *follow.Step:
+			*loop = func(context.Context, state.Cluster) follow.Next {
+				count.Add(1)
+				return follow.Next{}
+			}
+		}
 	}
 	return starts
 }

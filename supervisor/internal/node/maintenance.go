@@ -10,6 +10,6 @@ func (n *Node) assembleMaintenance(p Parts, log maintenance.Proposer) {
 	logger := p.Logger.With("part", "maintenance")
 	n.system = p.System
 	n.Maintenance = maintenance.Host{Name: p.Self.Name, Cluster: n.Cluster, System: p.System, Look: n.Symptoms, Log: logger}
-	n.Loops.Maintenance = n.Maintenance.Run
+	n.Loops.Maintenance = n.Maintenance.Step
 	n.Loops.MaintenanceRounds = maintenance.Leader{Cluster: n.Cluster, Look: n.Symptoms, Log: log, Logger: logger}.Lead
 }

@@ -31,7 +31,7 @@ func (n *Node) assembleTunnels(p Parts) {
 		return all, listed
 	}
 	n.tunnels = tunnel.New(o)
-	n.Loops.Tunnels = n.tunnels.Run
+	n.Loops.Tunnels = n.tunnels.Step
 }
 
 // tunnelTargets returns the containers on this host that the gateway and tunnels can lead to.

@@ -7,7 +7,7 @@ func (n *Node) assembleRemoval(p Parts) {
 	n.Loops.Removal = removal.Remover{
 		Host: p.Self.Name, Cluster: n.Cluster, Services: n.servicesWithContainers, Steps: p.Removal,
 		Log: p.Logger.With("part", "removal"),
-	}.Run
+	}.NewStep()
 }
 
 // servicesWithContainers implements removal.Remover.Services.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/raftstore/pki"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
 )
@@ -49,26 +50,16 @@ func (m Manager) claim() state.ClaimPool {
 	return state.ClaimPool{Host: m.Host, Fingerprint: m.Fingerprint}
 }
 
-// Claim keeps this host's fingerprint in the state until ctx is canceled. It runs on every host,
+// Claim keeps this host's fingerprint in the state. It runs on every host,
 // because the clone of a follower can become a leader too.
-func (m Manager) Claim(ctx context.Context) error {
-	for {
-		c, changed := m.Cluster.Current()
-		var retry <-chan time.Time
-		if !m.claim().In(c) {
-			if err := m.Cluster.Propose(ctx, m.claim()); err != nil && ctx.Err() == nil {
-				m.Logger.WarnContext(ctx, "cannot record this host's fingerprint, retrying", "err", err)
-			}
-			changed = nil
-			retry = time.After(firstRetry)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-retry:
-		}
+func (m Manager) Claim(ctx context.Context, c state.Cluster) follow.Next {
+	if m.claim().In(c) {
+		return follow.Next{}
 	}
+	if err := m.Cluster.Propose(ctx, m.claim()); err != nil && ctx.Err() == nil {
+		m.Logger.WarnContext(ctx, "cannot record this host's fingerprint, retrying", "err", err)
+	}
+	return follow.After(firstRetry)
 }
 
 // Lead runs until ctx is canceled, which happens when leadership is lost.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/raftstore/pki"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -68,7 +69,8 @@ func (f *fixture) elect(fingerprint string) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context) error{m.Claim, m.Lead} {
+	claim := func(ctx context.Context) error { return follow.Watch(ctx, m.Cluster, m.Claim) }
+	for _, loop := range []func(context.Context) error{claim, m.Lead} {
 		wg.Go(func() {
 			if err := loop(ctx); !errors.Is(err, context.Canceled) {
 				f.t.Errorf("a loop exited with %v", err)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -185,17 +186,16 @@ func isLost(s state.Storage, path string) bool {
 	return s.Type == "bind" && within(path, s.Source) && err != nil
 }
 
-// Run removes the copies that no retained revision has, until ctx is canceled. It also
+// NewStep returns the step that removes the copies that no retained revision has. It also
 // restores those of this host's containers after a reboot, for docker start and docker cp.
 // settled reports whether the state is current.
-func (k *Copies) Run(ctx context.Context, settled func() bool) error {
+func (k *Copies) NewStep(settled func() bool) follow.Step {
 	type version struct {
 		generation, canary uint64
 		settled            bool
 	}
 	var last version
-	for {
-		c, changed := k.Cluster.Current()
+	return func(ctx context.Context, c state.Cluster) follow.Next {
 		// A host without a leader restarts its containers, so they need their files even then.
 		if now := (version{c.Generation(), c.Canary.ID, settled()}); now != last {
 			last = now
@@ -203,11 +203,7 @@ func (k *Copies) Run(ctx context.Context, settled func() bool) error {
 				k.Log.WarnContext(ctx, "cannot update the copies of mounted files", "err", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		}
+		return follow.Next{}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -249,7 +250,7 @@ func TestFilesArePrunedWithTheirRevisions(t *testing.T) {
 	copyOfConf := a.mounted("web", "/conf")
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
-	wg.Go(func() { _ = a.copies.Run(t.Context(), func() bool { return true }) })
+	wg.Go(func() { _ = follow.Watch(t.Context(), a.copies.Cluster, a.copies.NewStep(func() bool { return true })) })
 	client.write(composeFile, strings.Replace(shopFile, `["./conf/my.conf:/conf:ro"]`, "[]", 1))
 	for n := range 11 {
 		if _, err := os.Stat(copyOfConf); n < 10 && (err != nil || a.read("conf/my.conf") != "level 1") {
@@ -309,7 +310,9 @@ func TestCopiesAreRestoredWithoutALeader(t *testing.T) {
 	must(t, os.RemoveAll(a.copies.Dir))
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
-	wg.Go(func() { _ = a.copies.Run(t.Context(), func() bool { return false }) })
+	wg.Go(func() {
+		_ = follow.Watch(t.Context(), a.copies.Cluster, a.copies.NewStep(func() bool { return false }))
+	})
 	eventually(t, func() bool { _, err := os.Stat(copyOfConf); return err == nil }, func() string { return "the copy is missing" })
 }
 

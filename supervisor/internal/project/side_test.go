@@ -16,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/diff"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/release"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
@@ -158,7 +159,7 @@ func TestSideProjectDirectory(t *testing.T) {
 		if got := c.Spec.Services["staging.web"].Container.Mounts[0].Source; got != h.path(".projects/staging/data") {
 			t.Errorf("the data is in %s", got)
 		}
-		if err := h.copies.Run(ctx, h.cluster.Settled); !errors.Is(err, context.Canceled) {
+		if err := follow.Watch(ctx, h.cluster, h.copies.NewStep(h.cluster.Settled)); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 	}

@@ -92,12 +92,12 @@ func (d *dataModel) assembled(h *simHost, n *node.Node) []func(context.Context) 
 	host := d.hostOf(h)
 	n.Tasks.Cluster, n.Tasks.Peers = moveCluster{n.Cluster}, movePeers{simPeers{d.w.net, h}}
 	n.Releases.TakeBackups = ordersOf(n).TakeBackups
+	n.Loops.VolumeMeter = volumes.Meter{Host: h.name, Cluster: n.Cluster, Engine: host, Log: slog.New(slog.DiscardHandler)}.NewStep()
 	return []func(context.Context) error{
 		backupRunner{host, n.Cluster}.run,
 		backupRunner{host, n.Cluster}.watchTargets,
 		archiver{host, n.Cluster}.run,
 		pairWorker{host, n.Cluster, map[string]*failover.Machine{}, map[string]int{}}.run,
-		volumes.Meter{Host: h.name, Cluster: n.Cluster, Engine: host, Log: slog.New(slog.DiscardHandler)}.Run,
 	}
 }
 

@@ -104,7 +104,7 @@ supervisor/internal/maintenance/drain.go:
     An undefined service needs no memory.
 
 supervisor/internal/maintenance/host.go:
-  'Host.Run: !errors.Is(err, state.ErrRefused)':
+  'Host.Step: !errors.Is(err, state.ErrRefused)':
     It affects only the daemon's log.
 
 supervisor/internal/maintenance/absence/absence.go:

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -35,18 +36,17 @@ type Engine interface {
 
 // Images copies the images that a wake needs to this host's Store. One host copies each image.
 type Images struct {
-	Host    string
-	Cluster Cluster
-	Engine  Engine
-	Store   Store
-	Log     *slog.Logger
+	Host   string
+	Engine Engine
+	Store  Store
+	Log    *slog.Logger
 }
 
-// Run follows the state until ctx is canceled.
-func (m Images) Run(ctx context.Context) error {
+// NewStep returns the step that copies images and deletes unused copies.
+func (m Images) NewStep() follow.Step {
 	var last []string
 	retryAt := map[string]time.Time{}
-	return follow(ctx, m.Cluster, func(c state.Cluster, _ bool) {
+	return func(ctx context.Context, c state.Cluster) follow.Next {
 		used, own := imagesOf(c, m.Host)
 		maps.DeleteFunc(retryAt, func(_ string, at time.Time) bool { return time.Now().After(at) })
 		if last == nil || !slices.Equal(used, last) {
@@ -62,7 +62,8 @@ func (m Images) Run(ctx context.Context) error {
 				m.warn(ctx, "cannot protect the image of a sleeping service from a prune, retrying", errors.Join(err, m.Store.retain(used)))
 			}
 		}
-	})
+		return follow.Next{At: time.Now().Add(recheckInterval), Debounce: settleTime}
+	}
 }
 
 func (m Images) warn(ctx context.Context, message string, err error) {

@@ -11,16 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
-
-// Cluster is the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Connected reports whether the state is current.
-	Connected() bool
-}
 
 const (
 	// recheckInterval is the interval between checks while the state does not change.
@@ -29,50 +22,31 @@ const (
 	settleTime = 250 * time.Millisecond
 )
 
-// follow calls check after each change of the state, and with due set every recheckInterval. It
-// skips an outdated state, which could lack a service that needs protection.
-func follow(ctx context.Context, cluster Cluster, check func(c state.Cluster, due bool)) error {
-	recheck := time.NewTicker(recheckInterval)
-	defer recheck.Stop()
-	for due := true; ; {
-		if cluster.Connected() {
-			c, changed := cluster.Current()
-			check(c, due)
-			select {
-			case <-ctx.Done():
-			case <-changed:
-				due = false
-			case <-recheck.C:
-				due = true
-			}
-		}
-		if err := ctxtime.Sleep(ctx, settleTime); err != nil {
-			return err
-		}
-	}
-}
-
 // Volumes keeps the volumes of the services that may sleep in use on one host. It holds them while
 // the services are awake too, so that there is no gap when they fall asleep.
 type Volumes struct {
-	Host    string
-	Cluster Cluster
+	Host string
 	// Hold keeps the volumes in use, and releases all others. It skips volumes that do not exist.
 	Hold func(ctx context.Context, volumes []string) error
 	Log  *slog.Logger
 }
 
-// Run follows the state until ctx is canceled.
-func (v Volumes) Run(ctx context.Context) error {
+// NewStep returns the step that holds the volumes.
+func (v Volumes) NewStep() follow.Step {
 	var held, users []string
 	failed := true
-	return follow(ctx, v.Cluster, func(c state.Cluster, due bool) {
+	next := follow.Next{Debounce: settleTime}
+	return func(ctx context.Context, c state.Cluster) follow.Next {
+		due := !time.Now().Before(next.At)
+		if due {
+			next.At = time.Now().Add(recheckInterval)
+		}
 		// Docker creates a volume with its first container, so a new container needs a check too.
 		volumes := volumesOn(c, v.Host)
 		containers := containersOn(c, v.Host)
 		unchanged := slices.Equal(volumes, held) && slices.Equal(containers, users)
 		if unchanged && (!due || (!failed && len(volumes) == 0)) {
-			return
+			return next
 		}
 		err := v.Hold(ctx, volumes)
 		held = volumes
@@ -81,7 +55,8 @@ func (v Volumes) Run(ctx context.Context) error {
 		if failed && ctx.Err() == nil {
 			v.Log.WarnContext(ctx, "cannot protect the volumes of sleeping services from a prune, retrying", "err", err)
 		}
-	})
+		return next
+	}
 }
 
 // volumesOn returns the sorted names of the volumes that a host must hold if it has them.

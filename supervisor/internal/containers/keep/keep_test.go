@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -67,10 +68,10 @@ func (h *host) Save(_ context.Context, image string, to io.Writer) error {
 }
 
 // runFor runs a loop for some time.
-func runFor(t *testing.T, limit time.Duration, run func(context.Context) error) {
+func (h *host) runFor(t *testing.T, limit time.Duration, step follow.Step) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	if err := run(ctx); !errors.Is(err, context.DeadlineExceeded) {
+	if err := follow.WatchCurrent(ctx, h, step); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatal(err)
 	}
 }
@@ -89,10 +90,10 @@ func TestCopiesShareLayersAndLastWhileTheyAreNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost()
 		h.c.Homes = h.c.Homes.Put("wiki", state.Home{Service: "wiki", Host: "a"})
-		m := Images{Host: "a", Cluster: h, Engine: h, Store: Store{t.TempDir()}, Log: slog.New(slog.DiscardHandler)}
+		m := Images{Host: "a", Engine: h, Store: Store{t.TempDir()}, Log: slog.New(slog.DiscardHandler)}
 		check := func(when string, files int, images ...string) {
 			t.Helper()
-			runFor(t, time.Second, m.Run)
+			h.runFor(t, time.Second, m.NewStep())
 			if found, err := os.ReadDir(m.Store.Dir); err != nil || len(found) != files {
 				t.Errorf("%s: the store has %v, want %d files: %v", when, found, files, err)
 			}
@@ -119,13 +120,13 @@ func TestCopiesShareLayersAndLastWhileTheyAreNeeded(t *testing.T) {
 func TestVolumesAreHeldUntilTheirServicesAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost()
-		v := Volumes{Host: "b", Cluster: h, Log: slog.New(slog.DiscardHandler), Hold: func(_ context.Context, names []string) error {
+		v := Volumes{Host: "b", Log: slog.New(slog.DiscardHandler), Hold: func(_ context.Context, names []string) error {
 			if h.held = append(h.held, names); len(h.held) == 2 {
 				clear(h.c.Spec.Services)
 			}
 			return nil
 		}}
-		runFor(t, time.Hour, v.Run)
+		h.runFor(t, time.Hour, v.NewStep())
 		both := []string{"f00d", "uploads"}
 		if want := [][]string{both, both, nil}; !slices.EqualFunc(h.held, want, slices.Equal) {
 			t.Errorf("held %v, want %v", h.held, want)

@@ -13,11 +13,12 @@ import (
 type scene struct {
 	*statetest.Scene
 	progress progress
+	behind   bool
 }
 
 func (s *scene) Current() (state.Cluster, <-chan struct{})       { return s.Build(), nil }
 func (s *scene) Propose(context.Context, ...state.Command) error { return nil }
-func (s *scene) Connected() bool                                 { return true }
+func (s *scene) Connected() bool                                 { return !s.behind }
 
 func TestHostDeletesOnlyWhatTheCurrentStateAwaits(t *testing.T) {
 	removing := func() *scene {
@@ -38,5 +39,6 @@ func TestHostDeletesOnlyWhatTheCurrentStateAwaits(t *testing.T) {
 	expect("the name has a new project", "", func(s *scene) { s.Side.Removal = state.ProjectRemoval{} })
 	expect("the host has confirmed", "", func(s *scene) { s.Side.Removal.Confirmed = []string{"c"} })
 	expect("a backup runs", "", func(s *scene) { s.Task = state.Task{Service: "pr.db", Host: "c"} })
+	expect("the host has fallen behind", "", func(s *scene) { s.behind = true })
 	expect("a backoff", "", func(s *scene) { s.progress.retryAt = time.Now().Add(time.Hour) })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -63,27 +64,20 @@ type key struct {
 	index   uint64
 }
 
-// Run follows the state until ctx is canceled.
-func (r Remover) Run(ctx context.Context) error {
+// NewStep returns the step that advances all removals.
+func (r Remover) NewStep() follow.Step {
 	pending := map[key]*progress{}
-	for {
-		c, changed := r.Cluster.Current()
+	return func(ctx context.Context, c state.Cluster) (next follow.Next) {
 		due := r.awaited(c)
 		maps.DeleteFunc(pending, func(k key, _ *progress) bool { return !slices.Contains(due, k) })
-		var poll <-chan time.Time
 		for _, k := range due {
 			if pending[k] == nil {
 				pending[k] = &progress{}
 			}
 			r.advance(ctx, k, pending[k])
-			poll = time.After(pollInterval)
+			next = follow.Within(pollInterval)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-poll:
-		}
+		return next
 	}
 }
 
@@ -121,11 +115,11 @@ func (r Remover) subject(c state.Cluster, k key) (state.Cluster, state.Project) 
 
 // advance makes one attempt at a removal, if it is due.
 func (r Remover) advance(ctx context.Context, k key, at *progress) {
-	if time.Now().Before(at.retryAt) || !r.Cluster.Connected() {
+	// The removal of the previous project may have taken minutes.
+	c, current := follow.State(r.Cluster)
+	if time.Now().Before(at.retryAt) || !current {
 		return
 	}
-	// Only a state that is read after the check is known to be current.
-	c, _ := r.Cluster.Current()
 	name := k.project
 	if !slices.Contains(r.awaited(c), k) || r.active(c, name) {
 		return

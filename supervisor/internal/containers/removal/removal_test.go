@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -59,7 +60,7 @@ func TestRemovalWaitsUntilItIsSafeAndDeletesOnce(t *testing.T) {
 			r := removal.Remover{
 				Host: "a", Cluster: h, Services: h.services, Steps: []removal.Step{h.delete}, Log: slog.New(slog.DiscardHandler),
 			}
-			go func() { _ = r.Run(t.Context()) }()
+			go func() { _ = follow.WatchCurrent(t.Context(), h, r.NewStep()) }()
 			expect := func(deletions int32, projects int) {
 				t.Helper()
 				time.Sleep(time.Minute)
@@ -110,7 +111,7 @@ func TestReturningHostDeletesAPreviewThatWasRemovedWithoutIt(t *testing.T) {
 			return nil
 		}
 		r := removal.Remover{Host: "a", Cluster: h, Services: h.services, Steps: []removal.Step{step}, Log: slog.New(slog.DiscardHandler)}
-		go func() { _ = r.Run(t.Context()) }()
+		go func() { _ = follow.WatchCurrent(t.Context(), h, r.NewStep()) }()
 		if time.Sleep(time.Minute); len(deleted) > 0 {
 			t.Fatal("the volume was deleted while its container existed")
 		}

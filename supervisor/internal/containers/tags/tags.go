@@ -48,7 +48,7 @@ type Mover struct {
 
 	mu   sync.Mutex
 	read sync.Once
-	// cluster is nil until Run starts.
+	// cluster is nil until NewStep is called.
 	cluster follow.Cluster
 	// pending lists the fetched images whose tag has not moved, oldest first. An entry is IMAGE=ID, with
 	// the ID that the tag had at the time of the fetch.
@@ -72,27 +72,20 @@ func (m *Mover) After(fetch func(context.Context, string) error) func(context.Co
 	}
 }
 
-// Run moves tags as revisions become active, until ctx is canceled.
-func (m *Mover) Run(ctx context.Context, cluster follow.Cluster) error {
+// NewStep returns the step that moves tags as revisions become active.
+func (m *Mover) NewStep(cluster follow.Cluster) follow.Step {
 	m.mu.Lock()
 	m.cluster = cluster
 	m.mu.Unlock()
-	retry := time.NewTicker(retryDelay)
-	defer retry.Stop()
 	var settled uint64
-	for {
-		c, changed := cluster.Current()
-		if c.Generation() != settled {
+	var retryAt time.Time
+	return func(ctx context.Context, c state.Cluster) follow.Next {
+		if c.Generation() != settled || !time.Now().Before(retryAt) {
 			settled = c.Generation()
 			m.settle(ctx)
+			retryAt = follow.Tick(retryDelay).At
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-retry.C:
-			m.settle(ctx)
-		}
+		return follow.Next{At: retryAt}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -78,7 +79,7 @@ func TestTagMovesOnceAfterTheDeploy(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The daemon restarts before the deploy.
-		go start().Run(t.Context(), cluster)
+		go follow.WatchCurrent(t.Context(), cluster, start().NewStep(cluster))
 		time.Sleep(time.Minute)
 		if len(engine.moves) > 0 {
 			t.Fatalf("a fetch has moved %s", <-engine.moves)

@@ -10,16 +10,14 @@ import (
 	"maps"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Cluster is the replicated state.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
 	Propose(ctx context.Context, cmds ...state.Command) error
-	// Connected reports whether the state is current.
-	Connected() bool
 }
 
 // Engine is this host's Docker engine.
@@ -36,7 +34,7 @@ type Reporter struct {
 }
 
 const (
-	// retryDelay is the delay before retrying a check that failed or could not run.
+	// retryDelay is the delay before retrying a check that failed.
 	retryDelay = 10 * time.Second
 	// warningsTimeout limits how long an unresponsive engine delays a deploy.
 	warningsTimeout = 10 * time.Second
@@ -56,34 +54,21 @@ func (r Reporter) Warnings(ctx context.Context, spec state.Spec) []string {
 	return messages
 }
 
-// Run records events at startup and for each new revision, until ctx is canceled. The
+// NewStep returns the step that records events at startup and for each new revision. The
 // events cover edits, rollbacks and other hosts, which Warnings does not.
-func (r Reporter) Run(ctx context.Context, cluster Cluster) error {
+func (r Reporter) NewStep(cluster Cluster) follow.Step {
 	var generation uint64
 	checked := map[string]revision{}
-	for {
-		connected := cluster.Connected()
-		c, changed := cluster.Current()
-		var retry <-chan time.Time
-		switch {
-		case c.Generation() == generation || !c.Supports(stateformat.Names):
-		case !connected:
-			retry = time.After(retryDelay)
-		default:
-			if err := r.recordChanged(ctx, cluster, c, checked); err != nil {
-				r.Log.DebugContext(ctx, "cannot check for settings that are not applied", "err", err)
-				changed = nil
-				retry = time.After(retryDelay)
-				break
-			}
-			generation = c.Generation()
+	return func(ctx context.Context, c state.Cluster) follow.Next {
+		if c.Generation() == generation || !c.Supports(stateformat.Names) {
+			return follow.Next{}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-retry:
+		if err := r.recordChanged(ctx, cluster, c, checked); err != nil {
+			r.Log.DebugContext(ctx, "cannot check for settings that are not applied", "err", err)
+			return follow.After(retryDelay)
 		}
+		generation = c.Generation()
+		return follow.Next{}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -21,8 +22,6 @@ type host struct {
 	changed  chan struct{}
 	reported []uint64
 }
-
-func (h *host) Connected() bool { return true }
 
 func (h *host) Current() (state.Cluster, <-chan struct{}) {
 	h.mu.Lock()
@@ -65,7 +64,8 @@ func TestEachRevisionIsReportedOnce(t *testing.T) {
 		h := &host{changed: make(chan struct{})}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- Reporter{Host: "a", Engine: h, Log: slog.New(slog.DiscardHandler)}.Run(ctx, h) }()
+		step := Reporter{Host: "a", Engine: h, Log: slog.New(slog.DiscardHandler)}.NewStep(h)
+		go func() { done <- follow.WatchCurrent(ctx, h, step) }()
 		for _, step := range []struct {
 			revision uint64
 			down     bool

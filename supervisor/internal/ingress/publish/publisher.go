@@ -13,10 +13,10 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/dnszone"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tick"
 )
 
 // Log is the local Raft log. It never forwards proposals, so a commit proves that this
@@ -51,23 +51,15 @@ const (
 // Lead runs until ctx is canceled, which happens when leadership is lost.
 func (p Publisher) Lead(ctx context.Context) error {
 	t := term{Publisher: p}
-	for {
-		c, changed := p.Cluster.Current()
-		var next <-chan time.Time
-		if c.Spec.PublicAddress != nil || !reflect.ValueOf(c.Publication).IsZero() {
-			if err := t.step(ctx, p.Look()); err != nil && ctx.Err() == nil {
-				p.Logger.WarnContext(ctx, "cannot record the public address, retrying", "err", err)
-			}
-			changed = nil
-			next = tick.Next(time.Second)
+	return follow.Watch(ctx, p.Cluster, func(ctx context.Context, c state.Cluster) follow.Next {
+		if c.Spec.PublicAddress == nil && reflect.ValueOf(c.Publication).IsZero() {
+			return follow.Next{}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-next:
+		if err := t.step(ctx, p.Look()); err != nil && ctx.Err() == nil {
+			p.Logger.WarnContext(ctx, "cannot record the public address, retrying", "err", err)
 		}
-	}
+		return follow.Tick(time.Second)
+	})
 }
 
 // term is what a leader remembers between steps.

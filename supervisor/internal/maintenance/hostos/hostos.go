@@ -13,11 +13,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/hook"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
 	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Options configures a Machine.
@@ -80,25 +81,21 @@ func (m *Machine) Facts() problems.System { return *m.facts.Load() }
 // Works implements maintenance.System.
 func (m *Machine) Works() bool { return m.Responds() }
 
-// Run refreshes the facts until ctx is canceled.
-func (m *Machine) Run(ctx context.Context) error {
-	for {
-		facts := m.Facts()
-		pause := 5 * time.Minute
-		if booted, known := bootTime(); known {
-			facts.RebootDue = m.rebootDue(booted)
-		}
-		// The health check reports an unreachable Docker.
-		if version, err := m.Docker(ctx); err == nil {
-			facts.Docker = version
-		} else {
-			pause = 10 * time.Second
-		}
-		m.facts.Store(&facts)
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
-			return err
-		}
+// Step refreshes the facts.
+func (m *Machine) Step(ctx context.Context, _ state.Cluster) follow.Next {
+	facts := m.Facts()
+	pause := 5 * time.Minute
+	if booted, known := bootTime(); known {
+		facts.RebootDue = m.rebootDue(booted)
 	}
+	// The health check reports an unreachable Docker.
+	if version, err := m.Docker(ctx); err == nil {
+		facts.Docker = version
+	} else {
+		pause = 10 * time.Second
+	}
+	m.facts.Store(&facts)
+	return follow.After(pause)
 }
 
 // rebootDue returns when an update first needed a reboot, or the zero time. Ubuntu marks that with a

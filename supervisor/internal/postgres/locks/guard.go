@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -77,8 +78,7 @@ func (g *Guard) Run(ctx context.Context) error {
 	running.Go(func() { g.commitEvents(ctx) })
 	type target struct{ instance, container string }
 	watched := map[target]func(){}
-	for {
-		c, changed := g.Cluster.Current()
+	return follow.Watch(ctx, g.Cluster, func(ctx context.Context, c state.Cluster) follow.Next {
 		wanted := map[target]state.Instance{}
 		for i := range c.Instances.Values() {
 			if i.Host != g.Host || i.Phase != state.Ready || i.Role != state.RoleServing {
@@ -105,12 +105,8 @@ func (g *Guard) Run(ctx context.Context) error {
 				})
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		}
-	}
+		return follow.Next{}
+	})
 }
 
 // Waits returns the waits in a database, by the name of its instance. news is set if there is a wait or if

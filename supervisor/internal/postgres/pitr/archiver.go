@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/admin"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -76,8 +77,7 @@ func (v *Archiver) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	running := map[string]worker{}
-	for {
-		c, changed := v.Cluster.Current()
+	return follow.Watch(ctx, v.Cluster, func(ctx context.Context, c state.Cluster) follow.Next {
 		wanted := v.wanted(c)
 		for key, w := range running {
 			select {
@@ -104,17 +104,11 @@ func (v *Archiver) Run(ctx context.Context) error {
 				v.pause(ctx, retryEvery, nil)
 			})
 		}
-		var due <-chan time.Time
 		if len(running) > 0 || c.Archives.Len() > 0 {
-			due = tick.Next(2 * time.Second)
+			return follow.Within(tick.Until(time.Now(), 2*time.Second))
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-due:
-		}
-	}
+		return follow.Next{}
+	})
 }
 
 // wanted returns the work that the state assigns to this host. Work with the same key

@@ -26,6 +26,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/sidecar"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/relay"
@@ -104,7 +105,7 @@ type Tunnels struct {
 	unlinked string
 }
 
-// New returns the tunnels of a host. Call Run to start them.
+// New returns the tunnels of a host.
 func New(o Options) *Tunnels { return &Tunnels{Options: o, reconciling: semaphore.NewWeighted(1)} }
 
 // Dir returns the directory that has a tunnel's socket.
@@ -131,30 +132,20 @@ const (
 	passTimeout = 2 * time.Minute
 )
 
-// Run manages the relays until ctx is canceled. They keep running afterward.
-func (t *Tunnels) Run(ctx context.Context) error {
-	for {
-		connected := t.Cluster.Connected()
-		c, changed := t.Cluster.Current()
-		wanted := t.Wanted(c)
-		_, err := os.Stat(t.Root)
-		var due <-chan time.Time
-		if len(wanted) > 0 || !errors.Is(err, fs.ErrNotExist) {
-			due = tick.Next(checkEvery)
-		}
-		if due != nil && connected && t.reconciling.TryAcquire(1) {
-			if err := t.reconcile(ctx, c, wanted); err != nil && ctx.Err() == nil {
-				t.Log.WarnContext(ctx, "cannot set up the tunnels for database replication, retrying", "err", err)
-			}
-			t.reconciling.Release(1)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		case <-due:
-		}
+// Step manages the relays, which outlive the daemon.
+func (t *Tunnels) Step(ctx context.Context, c state.Cluster) follow.Next {
+	wanted := t.Wanted(c)
+	if _, err := os.Stat(t.Root); len(wanted) == 0 && errors.Is(err, fs.ErrNotExist) {
+		return follow.Next{}
 	}
+	next := follow.Within(tick.Until(time.Now(), checkEvery))
+	if t.reconciling.TryAcquire(1) {
+		if err := t.reconcile(ctx, c, wanted); err != nil && ctx.Err() == nil {
+			t.Log.WarnContext(ctx, "cannot set up the tunnels for database replication, retrying", "err", err)
+		}
+		t.reconciling.Release(1)
+	}
+	return next
 }
 
 // Replace replaces the container of a tap or the inlet, which closes its connections. It does nothing

@@ -17,8 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -26,7 +26,7 @@ import (
 const (
 	// markEvery is the interval between marks, and thus the shortest rewind that is always detected.
 	markEvery = 30 * time.Second
-	// retryDelay is the pause while the host has no leader, or has yet to report a rewind.
+	// retryDelay is the pause while the host has yet to report a rewind.
 	retryDelay     = time.Second
 	proposeTimeout = 10 * time.Second
 )
@@ -48,7 +48,7 @@ type Marker struct {
 	stored atomic.Pointer[uint64]
 }
 
-// New reads a host's mark from a file. Call Run to maintain it.
+// New reads a host's mark from a file.
 func New(host, file string, cluster Cluster, log *slog.Logger) *Marker {
 	m := &Marker{host: host, file: file, cluster: cluster, log: log}
 	if mark, err := read(file); err != nil {
@@ -87,30 +87,22 @@ func (m *Marker) isBehind(c state.Cluster) bool {
 	return stored != nil && *stored < h.DiskMark && c.Supports(stateformat.Avoidance)
 }
 
-// Run maintains the mark until ctx is canceled.
-func (m *Marker) Run(ctx context.Context) error {
-	for {
-		pause := retryDelay
-		if m.Connected() {
-			pause = markEvery
-		}
-		if err := m.step(ctx); err != nil && ctx.Err() == nil {
-			m.log.WarnContext(ctx, "cannot mark this host's disk, retrying", "err", err)
-		}
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
-			return err
-		}
+// Step maintains the mark.
+func (m *Marker) Step(ctx context.Context, c state.Cluster) follow.Next {
+	pause := markEvery
+	if m.isBehind(c) {
+		pause = retryDelay
 	}
+	if err := m.mark(ctx, c); err != nil && ctx.Err() == nil {
+		m.log.WarnContext(ctx, "cannot mark this host's disk, retrying", "err", err)
+	}
+	return follow.After(pause)
 }
 
-// step reports a rewind, or advances the mark.
-func (m *Marker) step(ctx context.Context) error {
-	if !m.cluster.Connected() {
-		return nil
-	}
+// mark reports a rewind, or advances the mark.
+func (m *Marker) mark(ctx context.Context, c state.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	c, _ := m.cluster.Current()
 	h, _ := c.Hosts.Get(m.host)
 	if m.isBehind(c) {
 		m.log.WarnContext(ctx, "this host's disk has gone back in time")

@@ -18,6 +18,11 @@ func (c *cluster) Current() (state.Cluster, <-chan struct{}) { return c.Cluster,
 
 func (c *cluster) Connected() bool { return true }
 
+func (m *Marker) markNow(t *testing.T) error {
+	c, _ := m.cluster.Current()
+	return m.mark(t.Context(), c)
+}
+
 func (c *cluster) Propose(_ context.Context, cmds ...state.Command) error {
 	after, errs := state.Apply(c.Cluster, c.Index+1, state.Proposal{At: c.Time, Commands: cmds})
 	c.Cluster = after
@@ -42,14 +47,14 @@ func TestOnlyAnEarlierMarkIsARewind(t *testing.T) {
 			c := &cluster{statetest.New().Build()}
 			file := filepath.Join(t.TempDir(), "mark")
 			m := New("a", file, c, slog.New(slog.DiscardHandler))
-			if err := errors.Join(m.step(t.Context()), m.step(t.Context()), tc.change(file)); err != nil {
+			if err := errors.Join(m.markNow(t), m.markNow(t), tc.change(file)); err != nil {
 				t.Fatal(err)
 			}
 			m = New("a", file, c, m.log)
 			if m.Connected() == tc.rewound {
 				t.Errorf("before its report, the host may start containers: %t", m.Connected())
 			}
-			if err := m.step(t.Context()); err != nil || !m.Connected() || c.HeldByRewind("db") != tc.rewound {
+			if err := m.markNow(t); err != nil || !m.Connected() || c.HeldByRewind("db") != tc.rewound {
 				t.Errorf("error %v, connected %t, held %t", err, m.Connected(), c.HeldByRewind("db"))
 			}
 		})
@@ -59,7 +64,7 @@ func TestOnlyAnEarlierMarkIsARewind(t *testing.T) {
 func TestMarkIsNotCommittedUnlessItIsStored(t *testing.T) {
 	c := &cluster{statetest.New().Build()}
 	// A file cannot replace a directory.
-	err := New("a", t.TempDir(), c, slog.New(slog.DiscardHandler)).step(t.Context())
+	err := New("a", t.TempDir(), c, slog.New(slog.DiscardHandler)).markNow(t)
 	if h, _ := c.Hosts.Get("a"); err == nil || h.DiskMark != 0 {
 		t.Errorf("got %v and the mark %d", err, h.DiskMark)
 	}
@@ -70,7 +75,7 @@ func TestLaggingStateDoesNotLowerTheMark(t *testing.T) {
 	lagging := *c
 	file := filepath.Join(t.TempDir(), "mark")
 	m := New("a", file, c, slog.New(slog.DiscardHandler))
-	if err := errors.Join(m.step(t.Context()), m.step(t.Context()), New("a", file, &lagging, m.log).step(t.Context())); err != nil {
+	if err := errors.Join(m.markNow(t), m.markNow(t), New("a", file, &lagging, m.log).markNow(t)); err != nil {
 		t.Fatal(err)
 	}
 	if !New("a", file, c, m.log).Connected() {

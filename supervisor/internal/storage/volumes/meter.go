@@ -12,15 +12,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Cluster is the replicated state.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
 	Propose(ctx context.Context, cmds ...state.Command) error
-	// Connected reports whether the state is current.
-	Connected() bool
 	// Now returns the cluster's time.
 	Now() time.Time
 }
@@ -52,25 +50,13 @@ const (
 	measureTimeout = 5 * time.Minute
 )
 
-// Run checks the storage until the context is canceled.
-func (m Meter) Run(ctx context.Context) error {
-	ticker := time.NewTicker(checkInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
-			m.Check(ctx)
-		}
-	}
-}
+// NewStep returns the step that checks the storage periodically.
+func (m Meter) NewStep() follow.Step { return follow.Every(checkInterval, m.Check) }
 
 // Check checks all storage of the host once and logs what fails.
-func (m Meter) Check(ctx context.Context) {
-	c, _ := m.Cluster.Current()
+func (m Meter) Check(ctx context.Context, c state.Cluster) {
 	for s := range c.Storage.Values() {
-		if s.Host != m.Host || s.Since.IsZero() || !m.Cluster.Connected() {
+		if s.Host != m.Host || s.Since.IsZero() {
 			continue
 		}
 		if err := m.check(ctx, s); err != nil && ctx.Err() == nil && !errors.Is(err, state.ErrRefused) {

@@ -22,9 +22,7 @@ type host struct {
 	dir string
 }
 
-func (h *host) Current() (state.Cluster, <-chan struct{}) { return h.Cluster, nil }
-func (h *host) Connected() bool                           { return true }
-func (h *host) Now() time.Time                            { return h.now }
+func (h *host) Now() time.Time { return h.now }
 
 func (h *host) Propose(_ context.Context, cmds ...state.Command) error {
 	var errs []error
@@ -42,7 +40,7 @@ func TestMeterReportsSizeAndAbsence(t *testing.T) {
 	h.Storage = h.Storage.Put(record.Key(), record)
 	check := func(after time.Duration) state.Storage {
 		h.now = h.now.Add(after)
-		volumes.Meter{Host: "a", Cluster: h, Engine: h, Log: slog.New(slog.DiscardHandler)}.Check(t.Context())
+		volumes.Meter{Host: "a", Cluster: h, Engine: h, Log: slog.New(slog.DiscardHandler)}.Check(t.Context(), h.Cluster)
 		s, _ := h.Storage.Get(record.Key())
 		return s
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -88,12 +88,9 @@ func (m *Images) touch(image string) {
 	m.used[image] = time.Now()
 }
 
-// Run removes expired images until ctx is canceled.
-func (m *Images) Run(ctx context.Context) error {
-	for {
-		if err := ctxtime.Sleep(ctx, imageLifetime/6); err != nil {
-			return err
-		}
+// NewStep returns the step that removes expired images.
+func (m *Images) NewStep() follow.Step {
+	return follow.Every(imageLifetime/6, func(ctx context.Context, _ state.Cluster) {
 		for _, image := range m.expired(ctx) {
 			if err := m.Remove(ctx, image); err != nil {
 				m.Log.InfoContext(ctx, "cannot remove the image of a rehearsal, retrying", "image", image, "err", err)
@@ -103,7 +100,7 @@ func (m *Images) Run(ctx context.Context) error {
 			delete(m.used, image)
 			m.mu.Unlock()
 		}
-	}
+	})
 }
 
 func (m *Images) expired(ctx context.Context) (images []string) {

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
+	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -53,11 +55,11 @@ func withStore(t *testing.T, tags []string, test func(*store)) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- s.Run(ctx) }()
+		go func() { done <- follow.Watch(ctx, replicatest.New(t), s.NewStep()) }()
 		test(s)
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
-			t.Errorf("Run has returned %v", err)
+			t.Errorf("the loop has returned %v", err)
 		}
 	})
 }
