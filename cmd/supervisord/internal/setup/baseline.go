@@ -16,6 +16,9 @@ const (
 	// The problem error_ratio cannot serve here, because it may appear only after the probation.
 	lowErrorRatio  = 0.05
 	highErrorRatio = 0.1
+	// minErrorRate is in errors per second. A status covers a few seconds, so on a quiet site the baseline
+	// can miss the usual errors, and one error can exceed highErrorRatio.
+	minErrorRate = 1
 
 	synchronous = "synchronous"
 )
@@ -65,7 +68,7 @@ func (b baseline) checkNoLoss(after view) error {
 		if reason := is.Rejected[after.Host]; reason != "" && was.SiteAccepted {
 			return fmt.Errorf("nginx rejects the site of %s: %s", is.Name, reason)
 		}
-		if ratio, _ := errorRatio(is); ratio >= highErrorRatio && was.RequestsSucceed && !stopped[is.Name] {
+		if requestsFail(is) && was.RequestsSucceed && !stopped[is.Name] {
 			return fmt.Errorf("at least %.0f%% of requests to %s fail", 100*highErrorRatio, is.Name)
 		}
 	}
@@ -75,6 +78,11 @@ func (b baseline) checkNoLoss(after view) error {
 		}
 	}
 	return nil
+}
+
+func requestsFail(s api.Service) bool {
+	ratio, measured := errorRatio(s)
+	return measured && ratio >= highErrorRatio && s.Traffic.Errors >= minErrorRate
 }
 
 func errorRatio(s api.Service) (ratio float64, measured bool) {

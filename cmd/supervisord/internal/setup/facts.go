@@ -151,7 +151,7 @@ func (f *Facts) set(name, value string, now time.Time) (err error) {
 		f.Settings = append(f.Settings, value)
 	case "baseline":
 		if err := json.Unmarshal([]byte(value), &f.baseline); err != nil {
-			return fmt.Errorf("%s: %w", baselineFile, err)
+			return fmt.Errorf("%w; to accept the services as they are, delete %s", err, baselineFile)
 		}
 	case "status":
 		err = json.Unmarshal([]byte(value), &f.Status)

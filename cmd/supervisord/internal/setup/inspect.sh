@@ -129,7 +129,7 @@ inspect_daemon() {
 	echo "advertise $(record advertise)"
 	if [ -e "$state/compose.json" ]; then echo project; fi
 	if [ -e $work/installing ]; then echo unfinished; fi
-	if [ -e $work/baseline.json ]; then printf 'baseline %s\n' "$(cat $work/baseline.json)"; fi
+	if [ -e $work/baseline.json ]; then printf 'baseline %s\n' "$(tr -d '\n' <$work/baseline.json)"; fi
 	if [ -d "$state" ]; then echo "state $(du -sk "$state/" 2>/dev/null | cut -f1)"; fi
 	[ ! -e $settings ] || sed -En 's/^SUPERVISORD_(WAN|HOST_GRACE|PROJECT_SUBNETS|NGINX_RELOAD)=/setting &/p' $settings
 	# Users of the Python process manager often write a unit with this name.

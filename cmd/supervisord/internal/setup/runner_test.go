@@ -219,3 +219,29 @@ func TestAnotherVersionMustCureTheRegression(t *testing.T) {
 		t.Errorf("a fixed version changed %v: %v", changed, err)
 	}
 }
+
+func TestOccasionalErrorsOfAQuietSiteDoNotStopAnUpgrade(t *testing.T) {
+	// Every tenth request fails, before and after the upgrade. A status covers four seconds.
+	quiet := func(v *view) {
+		v.Services[0].Traffic = &api.Traffic{Requests: 1}
+		if time.Now().Unix()%10 >= 6 {
+			v.Services[0].Traffic.Errors = 0.25
+		}
+	}
+	hosts := form(bare(3), "0.9.0")
+	for _, h := range hosts {
+		h.Shell = &fakeHost{status: *h.Status, earlier: quiet, defect: quiet}
+	}
+	if changed, err := runSetup(t, hosts); err != nil || len(changed) != 3 {
+		t.Errorf("changed %v: %v", changed, err)
+	}
+}
+
+func TestDamagedBaselineNamesTheRemedy(t *testing.T) {
+	for _, text := range []string{"", `{"web":`} {
+		err := new(Facts).set("baseline", text, time.Time{})
+		if err == nil || !strings.Contains(err.Error(), "delete "+baselineFile) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}

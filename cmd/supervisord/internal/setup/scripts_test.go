@@ -144,3 +144,10 @@ func TestReportsSelectOnlyASideProject(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectionPrintsAnEditedBaselineOnOneLine(t *testing.T) {
+	out := runFunction(t, "inspect_daemon", nil, map[string]string{baselineFile: "{\n\"web\": {}\n}\n"})
+	if !strings.Contains(out, `baseline {"web": {}}`) {
+		t.Errorf("got %q", out)
+	}
+}
