@@ -101,7 +101,7 @@ func (c CORS) validateAny(at string, p *problems) {
 // origin returns an error unless the lowercase text o is a scheme, a host and
 // an optional port, as browsers send it.
 func origin(o string) error {
-	want := errors.New(`not an origin: expected "https://HOST" or "https://HOST:PORT" (or http) without a path`)
+	want := errors.New("not an origin: expected https://HOST or https://HOST:PORT (or http) without a path")
 	rest, secure := strings.CutPrefix(o, "https://")
 	if !secure {
 		var plain bool
