@@ -45,6 +45,19 @@ func TestHostWithOldSnapshotAndNoLeaderRemovesNothing(t *testing.T) {
 	})
 }
 
+func TestOldSnapshotDoesNotReachNginx(t *testing.T) {
+	withHost(t, func(h *testHost) {
+		h.start()
+		for _, hasLeader := range []bool{false, true} {
+			h.log.hasLeader.Store(hasLeader)
+			time.Sleep(time.Minute)
+			if configured := len(h.nginx.Applied()) > 0; configured != hasLeader {
+				h.t.Errorf("the host has a leader: %t, but nginx was configured: %t", hasLeader, configured)
+			}
+		}
+	})
+}
+
 // Mounted files are exempt. A running daemon writes them from its own state, so they are never newer than that state.
 func TestHostThatLosesItsLeaderRemovesNothing(t *testing.T) {
 	withHost(t, func(h *testHost) {
@@ -68,6 +81,7 @@ type testHost struct {
 	node       *Node
 	log        *followerLog
 	containers *agenttest.Engine
+	nginx      *agenttest.Balancer
 	dir        string
 	// files lists the files in dir that the state does not need.
 	files []string
@@ -114,12 +128,13 @@ func (h *testHost) restore(c state.Cluster) {
 }
 
 func (h *testHost) assemble() {
+	h.nginx = agenttest.NewBalancer(agenttest.BalancerOptions{})
 	ports := func(int) ([]int, error) { return nil, nil }
 	h.node = Assemble(Parts{
 		Self: state.RegisterHost{Name: "a", Server: "a", Format: state.Format},
 		Log:  h.log, Replica: h.log.replica, Logger: slog.New(slog.DiscardHandler),
 		Engine: h.containers, Prober: h.containers, Sampler: noSamples{},
-		Balance: agenttest.NewBalancer(agenttest.BalancerOptions{}),
+		Balance: h.nginx,
 		File:    specsync.NewDiskFile(h.path("compose.yml"), h.dir),
 		Certs:   &certs.CertifierOptions{Keys: seal.New(h.dir), NginxDir: h.dir, Challenges: &silentListener{closed: make(chan struct{})}},
 		Network: &network.Options{Engine: fakeRelays{inventory: h.inventory}, Control: relay.Dirs(h.path("relays")), Ports: ports},

@@ -71,6 +71,33 @@ func TestEachLoopWaitsForTheStateThatItNeeds(t *testing.T) {
 	})
 }
 
+// partitionedHost has lost its leader.
+type partitionedHost struct{ startingHost }
+
+func (partitionedHost) Connected() bool { return false }
+
+func TestStepsPauseWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var loops Loops
+		starts := countStarts(&loops)
+		steps := slices.DeleteFunc(loops.table(), func(l follow.Loop) bool { return l.Step == nil })
+		caughtUp := make(chan struct{})
+		close(caughtUp)
+		host := follow.Host{Cluster: partitionedHost{startingHost{caughtUp}}}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := host.Run(ctx, steps); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Run returned %v", err)
+		}
+		exempt := []string{"PoolClaim", "System", "Copies", "RehearsalImages"}
+		for name, count := range starts {
+			if ran := count.Load() > 0; ran != slices.Contains(exempt, name) {
+				t.Errorf("%s ran without a leader: %t, want %t", name, ran, !ran)
+			}
+		}
+	})
+}
+
 // countStarts makes every loop count its starts, and returns the counters by field name.
 func countStarts(loops *Loops) map[string]*atomic.Int32 {
 	starts := map[string]*atomic.Int32{}
