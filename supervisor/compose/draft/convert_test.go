@@ -122,3 +122,13 @@ func TestConvertKeepsTheProjectName(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestConvertReportsUnusedEmail(t *testing.T) {
+	for ports, unused := range map[string]bool{`"80:80"`: true, `"80:80", "443:443"`: false} {
+		src := source(t, []byte("services:\n  web: {image: acme/web:1, ports: ["+ports+"]}\n"), nil)
+		got := result(t, src, draft.Options{Host: "shop.example.com", Email: "ops@example.com"})
+		if strings.Contains(got, "--email was not used") != unused || strings.Contains(got, "tls: auto") == unused {
+			t.Errorf("ports %s:\n%s", ports, got)
+		}
+	}
+}

@@ -76,6 +76,10 @@ func convert(src Source, o Options, check func([]byte) error) (File, error) {
 	if err := c.route(); err != nil {
 		return File{}, err
 	}
+	if c.Email != "" && c.get("x-supervisor", "tls") == nil {
+		c.actionf("--email was not used, because it applies only to a site that already has HTTPS: "+
+			"to turn HTTPS on, set x-ingress.tls to auto and x-supervisor.tls.email to %s", c.Email)
+	}
 	c.nameProject()
 	for _, s := range c.services {
 		c.remark(s)
