@@ -2,6 +2,7 @@ package nginx_test
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
@@ -30,11 +31,16 @@ type crowd struct {
 	clients   sync.WaitGroup
 	// cookie is sent with the crowd's requests.
 	cookie string
+	// origin and transport carry the crowd's requests.
+	origin    string
+	transport *http.Transport
 }
 
 func startCrowd(t *testing.T, queue time.Duration, change ...func(base string) string) *crowd {
 	t.Parallel()
 	c := &crowd{private: startNginx(t, change...)}
+	c.origin = "http://" + c.public
+	c.transport = &http.Transport{DisableKeepAlives: true}
 	c.change = append(c.change, withLua)
 	worker := make(chan struct{}, 1)
 	c.site = site("a", backend(t, "", func(w http.ResponseWriter, r *http.Request) {
@@ -56,20 +62,36 @@ func startCrowd(t *testing.T, queue time.Duration, change ...func(base string) s
 	return c
 }
 
+// useTLS moves the site and its clients to HTTPS.
+func (c *crowd) useTLS(http2 bool) {
+	cert, pool := c.certificate("a", "a.test")
+	c.site.Ingress.TLS = lbconfig.TLSManual
+	c.site.Certificates = []lbconfig.Certificate{cert}
+	config := c.config(c.site)
+	config.ListenTLS = []string{freeAddress(c)}
+	config.Fallback = cert
+	if _, err := c.applier().Apply(c.Context(), config); err != nil {
+		c.Fatal(err)
+	}
+	c.origin = "https://" + config.ListenTLS[0]
+	c.transport.TLSClientConfig = &tls.Config{ServerName: "a.test", RootCAs: pool}
+	c.transport.ForceAttemptHTTP2 = http2
+}
+
 func (c *crowd) relieve() {
 	c.relieved.Store(true)
 	c.clients.Wait()
 }
 
 func (c *crowd) post(ctx context.Context) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.public+"/a%2Fb?c=d", strings.NewReader("order"))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.origin+"/a%2Fb?c=d", strings.NewReader("order"))
 	if err != nil {
 		c.Error(err)
 		return
 	}
 	req.Host = "a.test"
 	req.Header.Set("Cookie", c.cookie)
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
 		return // not counted as served
 	}
@@ -119,6 +141,20 @@ func TestPatientClientsGetThroughAnOverloadAndAReload(t *testing.T) {
 	}
 }
 
+func TestPatientTLSClientsGetThroughAnOverload(t *testing.T) {
+	t.Parallel()
+	for _, protocol := range []string{"https", "h2"} {
+		t.Run(protocol, func(t *testing.T) {
+			c := startCrowd(t, 0)
+			c.useTLS(protocol == "h2")
+			c.surge(t.Context(), c.holdsMany)
+			if c.relieve(); c.served.Load() != c.sent.Load() {
+				t.Errorf("of %d requests, %d were served; %+v", c.sent.Load(), c.served.Load(), c.rejection.Load())
+			}
+		})
+	}
+}
+
 func TestHeldRequestsGoToANewInstance(t *testing.T) {
 	c := startCrowd(t, 0)
 	c.surge(t.Context(), c.holdsMany)
@@ -133,7 +169,17 @@ func TestHeldRequestsGoToANewInstance(t *testing.T) {
 }
 
 func TestAbandonedRequestsNeverReachAnInstance(t *testing.T) {
+	t.Parallel()
+	for _, protocol := range []string{"http", "https", "h2"} {
+		t.Run(protocol, func(t *testing.T) { abandonRequests(t, protocol) })
+	}
+}
+
+func abandonRequests(t *testing.T, protocol string) {
 	c := startCrowd(t, 0)
+	if protocol != "http" {
+		c.useTLS(protocol == "h2")
+	}
 	ctx, leave := context.WithCancel(t.Context())
 	c.surge(ctx, c.holdsMany)
 	leave()
