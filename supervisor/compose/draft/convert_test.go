@@ -132,3 +132,17 @@ func TestConvertReportsUnusedEmail(t *testing.T) {
 		}
 	}
 }
+
+func TestConvertReportsMigrationsThatAVariableTurnsOn(t *testing.T) {
+	for pair, migrates := range map[string]bool{
+		"RUN_MIGRATIONS=1":       true,
+		"AUTO_MIGRATE=True":      true,
+		"RUN_MIGRATIONS=0":       false,
+		"DISABLE_AUTO_MIGRATE=1": false,
+	} {
+		src := source(t, []byte("services:\n  web: {image: acme/web:1, expose: [80], environment: ["+pair+"]}\n"), nil)
+		if got := result(t, src, draft.Options{}); strings.Contains(got, "runs migrations when it starts") != migrates {
+			t.Errorf("%s:\n%s", pair, got)
+		}
+	}
+}

@@ -14,6 +14,9 @@ import (
 
 var migrates = regexp.MustCompile(`\bmigrat(e|ions?)\b|alembic upgrade|db upgrade|db:prepare|db push`)
 
+// migratesByVariable matches the NAME=value pairs that turn on migrations at startup, such as RUN_MIGRATIONS=1.
+var migratesByVariable = regexp.MustCompile(`(?i)^((RUN|AUTO)_(DB_)?MIGRAT(E|IONS?)|MIGRATE)(_ON_START(UP)?)?=(1|true|yes|on)$`)
+
 // scale adds x-autoscale to a service, or notes what prevents it.
 func (c *conversion) scale(s service) {
 	c.done[s.Name] = true
@@ -36,7 +39,7 @@ func (c *conversion) scale(s service) {
 	c.setOwn(with(with(mapping(), "min", scalar(strconv.Itoa(least))), "max", scalar(strconv.Itoa(most))), s, "x-autoscale")
 	c.notef("%s scales between %d and %d instances with load, so it must not keep sessions in memory, "+
 		"or files in a volume that only its image declares: adjust x-autoscale", s.Name, least, most)
-	if migrates.MatchString(s.command()) {
+	if migrates.MatchString(s.command()) || slices.ContainsFunc(s.Container.Environment, migratesByVariable.MatchString) {
 		c.notef("every instance of %s runs migrations when it starts: move them to a service that it depends on with condition: service_completed_successfully", s.Name)
 	}
 }
