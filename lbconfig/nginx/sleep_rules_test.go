@@ -1,6 +1,7 @@
 package nginx_test
 
 import (
+	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
@@ -63,11 +64,29 @@ func TestHealthPathFailsIfNothingWakesTheSite(t *testing.T) {
 func TestClientsThatHangUpLeaveTheQueue(t *testing.T) {
 	s := startSleepers(t)
 	s.deploy(site("web", mirror(t, "web")))
+	s.expectHangupsToLeave(t, func() (net.Conn, error) { return net.Dial("tcp", s.public) })
+}
+
+func TestTLSClientsThatHangUpLeaveTheQueue(t *testing.T) {
+	s := startSleepers(t)
+	cert, pool := s.certificate("web", "web.test")
+	web := site("web", mirror(t, "web"))
+	web.Ingress.TLS = lbconfig.TLSManual
+	web.Certificates = []lbconfig.Certificate{cert}
+	s.awake.ListenTLS = []string{freeAddress(t)}
+	s.awake.Fallback = cert
+	s.deploy(web)
+	s.expectHangupsToLeave(t, func() (net.Conn, error) {
+		return tls.Dial("tcp", s.awake.ListenTLS[0], &tls.Config{ServerName: "web.test", RootCAs: pool})
+	})
+}
+
+func (s *sleepers) expectHangupsToLeave(t *testing.T, dial func() (net.Conn, error)) {
 	s.awake.Sites[0].Sleep.Timeout = time.Hour
 	s.wakeOnly("")
 	var clients []net.Conn
 	for range 3 {
-		conn, err := net.Dial("tcp", s.public)
+		conn, err := dial()
 		if err != nil {
 			t.Fatal(err)
 		}

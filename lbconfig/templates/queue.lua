@@ -4,10 +4,9 @@
 -- goes first, because each request would otherwise be served just as its client leaves.
 --
 -- Each worker has its own lines. Workers cannot signal each other, so each polls for free slots.
-local ffi = require "ffi"
-local get_request = require("resty.core.base").get_request
 local semaphore = require "ngx.semaphore"
 local avoid = require "supervisord_avoid"
+local hangup = require "supervisord_hangup"
 local inflight = require "supervisord_inflight"
 local limit = require "supervisord_limit"
 local now = inflight.now
@@ -25,16 +24,6 @@ local SLACK, CLAIM = 0.1, 0.05
 local UPLOAD = 1024 * 1024
 -- The seconds after which a held request checks that its worker polls and that its client still waits.
 local RECHECK = 1
-local POLLRDHUP = 0x2000
-
--- The first two types have the leading fields of ngx_connection_t and ngx_http_request_t.
-ffi.cdef [[
-typedef struct { void *data, *read, *write; int fd; } supervisord_connection;
-typedef struct { uint32_t signature; supervisord_connection *connection; } supervisord_held_request;
-typedef struct { int fd; short events, revents; } supervisord_pollfd;
-int supervisord_poll(supervisord_pollfd *fds, unsigned long count, int timeout) __asm__("poll");
-]]
-local pollfd = ffi.new("supervisord_pollfd", { events = POLLRDHUP })
 
 -- $supervisord_queue is "open" in a location whose requests may be held. It becomes "held ADDRESS",
 -- with the address of a bound client's instance, and then "released", "expired" or "unready".
@@ -95,18 +84,11 @@ function M.admit(site, s)
     ngx.var.supervisord_queue = "held " .. (site.binds and s.address or "")
 end
 
--- has_hung_up reports whether a request's client has closed its connection. ngx.on_abort misses that if
--- the socket has unread bytes, such as the close_notify alert of TLS.
-local function has_hung_up(entry)
-    pollfd.fd = entry.socket
-    return ffi.C.supervisord_poll(pollfd, 1, 0) > 0
-end
-
 local function leave(entry, outcome)
     if entry.outcome then
         return
     end
-    if outcome == "released" and has_hung_up(entry) then
+    if outcome == "released" and hangup.is_closed(entry.socket) then
         outcome = "abandoned"
     end
     entry.outcome = outcome
@@ -227,7 +209,7 @@ local function join(name, site, address)
         leave(longest_line().newer, "expired")
     end
     local entry = { line = line, load = site.load, address = address, began = now(), wakeup = semaphore.new() }
-    entry.socket = ffi.cast("supervisord_held_request *", get_request()).connection.fd
+    entry.socket = hangup.socket()
     entry.older, entry.newer = line.older, line
     entry.older.newer, line.older = entry, entry
     line.length = line.length + 1
@@ -250,7 +232,7 @@ local function wait(name, address, timeout)
         start_polling()
         entry.wakeup:wait(math.min(timeout, RECHECK))
         timeout = timeout - RECHECK
-        if not entry.outcome and has_hung_up(entry) then
+        if not entry.outcome and hangup.is_closed(entry.socket) then
             leave(entry, "abandoned")
         end
     end

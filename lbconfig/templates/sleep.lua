@@ -4,6 +4,7 @@
 -- Most requests are held only after the balancer has found no instance. That is free while the
 -- site is awake, and covers an upload during which the site fell asleep.
 local instances, shared = ngx.shared.supervisord_instances, ngx.shared.supervisord_sleep
+local hangup = require "supervisord_hangup"
 local inflight = require "supervisord_inflight"
 local M = {}
 
@@ -194,12 +195,13 @@ local function wait(site, watched)
     end
     local host_slot, position = reserve("slot ", PER_HOST, sleep.timeout)
     if host_slot then
+        local function abandon()
+            shared:delete(host_slot)
+            shared:delete(site_slot)
+            return ngx.exit(499)
+        end
         if watched then
-            ngx.on_abort(function()
-                shared:delete(host_slot)
-                shared:delete(site_slot)
-                ngx.exit(499)
-            end)
+            ngx.on_abort(abandon)
         end
         -- With a limit, each request may call for another instance.
         local counts = sleep.limit
@@ -210,6 +212,9 @@ local function wait(site, watched)
             counts = false
             -- Workers cannot signal each other. Polling slows down as the wait and the queue grow.
             ngx.sleep(math.min(0.1, 0.004 + (ngx.now() - began) / 100 + position / 10000))
+            if watched and hangup.is_closed(hangup.socket()) then
+                return abandon()
+            end
             site = find(sleep.name)
         end
         shared:delete(host_slot)
