@@ -191,7 +191,7 @@ func TestRealMariaDBDoesNotBlockItsChecker(t *testing.T) {
 	if err := os.WriteFile(grant, []byte("CREATE USER app@'%' IDENTIFIED BY 'not used';\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	d := start(t, as, dir, syscall.SIGTERM, server, "--no-defaults", "--datadir="+data, "--port="+p, "--bind-address=0.0.0.0",
+	d := start(t, as, dir, syscall.SIGTERM, server, "--no-defaults", "--datadir="+data, "--port="+p, "--bind-address="+ip,
 		"--socket="+filepath.Join(dir, "s"), "--pid-file="+filepath.Join(dir, "pid"), "--init-file="+grant,
 		"--max-connect-errors=3", "--max-connections=10", "--innodb-buffer-pool-size=8M", "--innodb-log-file-size=8M", "--innodb-flush-log-at-trx-commit=0")
 	become(t, db)
