@@ -115,10 +115,14 @@ func (v View) rollouts() (all []Problem) {
 		if c.Scope() != "" {
 			subject += " of " + c.Scope()
 		}
+		hint := "deploy a corrected file, run supervisord rollback, or remove the cause and run supervisord deploy --resume"
+		if c.Rollout.Good == 0 {
+			hint = "deploy a corrected file, or remove the cause and run supervisord deploy --resume"
+		}
 		all = append(all, Problem{
 			Key: RolloutPaused, Severity: state.SeverityWarning, Subject: subject, Since: r.Ended, Project: c.Scope(),
 			Summary: fmt.Sprintf("the rollout of %s is paused: %s", subject, r.Why),
-			Hint:    "deploy a corrected file, run supervisord rollback, or remove the cause and run supervisord deploy --resume",
+			Hint:    hint,
 		})
 	}
 	return all

@@ -35,7 +35,7 @@ func wantInProject(t *testing.T, v problems.View, project string, want ...string
 func useTLS(p *state.Project) { p.Spec.Services["pr.web"].Ingress.TLS = lbconfig.TLSAuto }
 
 func TestProblemsBelongToTheirProject(t *testing.T) {
-	paused := state.Rollout{Revision: 4, Paused: true}
+	paused := state.Rollout{Revision: 4, Good: 3, Paused: true}
 	v := withProject(func(p *state.Project) { p.Rollout = paused; useTLS(p) })
 	v.Cluster.Rollout = paused
 	facts(&v, func(f *problems.Facts) { f.Links = map[string]string{"pr.web": "refused", "web": "refused"} })
@@ -109,5 +109,14 @@ func TestClusterProblemSuggestsCommandOfSideProject(t *testing.T) {
 	hint := wantInProject(t, v, "", "backups_unreconciled backups of pr.web")[0].Hint
 	if !strings.Contains(hint, "supervisord --project pr backup restore") || !strings.Contains(hint, "supervisord backup reconcile") {
 		t.Errorf("got the hint %q", hint)
+	}
+}
+
+func TestPausedFirstReleaseSuggestsNoRollback(t *testing.T) {
+	v := withProject(func(*state.Project) {})
+	v.Cluster.Rollout = state.Rollout{Revision: 1, Paused: true}
+	hint := wantInProject(t, v, "", "rollout_paused revision 1")[0].Hint
+	if strings.Contains(hint, "rollback") || !strings.Contains(hint, "deploy --resume") {
+		t.Errorf("the hint is %q", hint)
 	}
 }
