@@ -205,7 +205,7 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 	waits := r.Cluster.InPool(i.Host) && !s.Global && r.free.hasEngine(i.Host)
 	unchanged := i.Revision == s.Hash && !waits
 	hasHost := host != "" && !s.Global
-	exempt := unchanged || i.IsAdopted() || r.Cluster.Rollout.Back
+	exempt := unchanged || i.IsAdopted() || r.rollbackStopsRegardless(s, i)
 	if exempt || hasHost || r.fitsWithout(s, i.Host, []state.Instance{i}) {
 		return "", false
 	}
@@ -220,6 +220,13 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 	}
 	r.block(s)
 	return fmt.Sprintf("%s keeps running, because its replacement would not fit: %s", i.Name, why), false
+}
+
+// rollbackStopsRegardless reports whether a rollback stops an instance even if its replacement does not fit.
+// A working instance with data stays, because no other instance can serve that data.
+func (r *round) rollbackStopsRegardless(s state.Service, i state.Instance) bool {
+	servesData := (s.Stateful || r.hasStatefulSidecar(s)) && i.Unhealthy == ""
+	return r.Cluster.Rollout.Back && !servesData
 }
 
 // Short maps each service for which a spec cannot be rolled out to the reason:

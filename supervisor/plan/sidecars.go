@@ -175,7 +175,7 @@ func (r *round) retireSidecars(s state.Service) {
 			if leaving || allowed <= 0 || r.inUpdateDelay(s) {
 				continue
 			}
-			if !r.fitsWithout(s, i.Host, []state.Instance{i}) && i.Revision != s.Hash && !r.Cluster.Rollout.Back {
+			if !r.fitsWithout(s, i.Host, []state.Instance{i}) && i.Revision != s.Hash && !r.rollbackStopsRegardless(s, i) {
 				r.Pending[s.Name] = i.Name + " keeps running, because its replacement would not fit on " + i.Host
 				continue
 			}

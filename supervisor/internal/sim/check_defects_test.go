@@ -84,10 +84,6 @@ func releaseDefects() map[string]defect {
 			inTurn(3, siteProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, sticky: {cookie: session}}"}),
 				step{action: "partition", service: "web", during: atRest, lasts: time.Minute}),
 		},
-		"rollback-without-room": {
-			"A rollback stops a working stateful instance although the earlier definition does not fit on its host.",
-			rollbackOnFullHost(),
-		},
 	}
 }
 
@@ -105,16 +101,6 @@ func storageDefects() map[string]defect {
 			inTurn(3, paired, step{action: "switch", service: "db"}, deployOf(composeKeys{"services.db.x-database.standby": ""})),
 		},
 	}
-}
-
-// rollbackOnFullHost lowers a memory limit, lets a side project take the memory, and rolls back.
-func rollbackOnFullHost() scenario {
-	project := dataProject(map[string]string{"files": "[data:/data]"})
-	project.set("files", keyMemory, "1024M")
-	smaller := composeKeys{"services.files." + keyMemory: "128M", "services.files.image": "files:2"}
-	sc := inTurn(1, project, deployOf(smaller), step{action: "deploy", project: "staging", edit: smaller}, step{action: "rollback"})
-	sc.hosts[0].spareMiB = 0
-	return sc
 }
 
 // siteProject returns a project with one instance of the site web.

@@ -66,11 +66,7 @@ func (w *world) checkStatefulDrain(c state.Cluster, s state.Service, i state.Ins
 		return other.Service == s.Name || !other.Active() || isDisplaceable(c, other)
 	}
 	if w.works(i) && s.Stateful && s.Project == "" && !w.hasRoom(c, s, leaves) {
-		invariant := "stateful-has-successor"
-		if c.Rollout.Back {
-			invariant = "rollback-without-room"
-		}
-		w.fail(invariant, "%s is stopped, and its successor does not fit", i.ID)
+		w.fail("stateful-has-successor", "%s is stopped, and its successor does not fit", i.ID)
 	}
 }
 

@@ -35,6 +35,7 @@ func directedScenarios() map[string]scenario {
 	all := map[string]scenario{
 		"busy and recycling workers": workScenario(8),
 		"customer domains":           customersScenario(),
+		"rollback on a full host":    rollbackOnFullHost(),
 
 		"bad canary": on(1, 30, web(keyReplicas, "2"), step{action: "canary", n: 30, lasts: time.Minute, edit: web("image", "web:2-errors")}),
 		"release that breaks a route": on(3, 55, web(keyReplicas, "3"),
@@ -92,4 +93,14 @@ func directedScenarios() map[string]scenario {
 	maps.Copy(all, sickScenarios(on, web))
 	maps.Copy(all, restoreFaultScenarios())
 	return all
+}
+
+// rollbackOnFullHost lowers a memory limit, lets a side project take the memory, and rolls back.
+func rollbackOnFullHost() scenario {
+	project := dataProject(map[string]string{"files": "[data:/data]"})
+	project.set("files", keyMemory, "1024M")
+	smaller := composeKeys{"services.files." + keyMemory: "128M", "services.files.image": "files:2"}
+	sc := inTurn(1, project, deployOf(smaller), step{action: "deploy", project: "staging", edit: smaller}, step{action: "rollback"})
+	sc.hosts[0].spareMiB = 0
+	return sc
 }
