@@ -116,7 +116,7 @@ func (v View) rollouts() (all []Problem) {
 			subject += " of " + c.Scope()
 		}
 		hint := "deploy a corrected file, run supervisord rollback, or remove the cause and run supervisord deploy --resume"
-		if c.Rollout.Good == 0 {
+		if c.Rollout.Good == 0 || c.Rollout.Back {
 			hint = "deploy a corrected file, or remove the cause and run supervisord deploy --resume"
 		}
 		all = append(all, Problem{

@@ -112,11 +112,20 @@ func TestClusterProblemSuggestsCommandOfSideProject(t *testing.T) {
 	}
 }
 
-func TestPausedFirstReleaseSuggestsNoRollback(t *testing.T) {
-	v := withProject(func(*state.Project) {})
-	v.Cluster.Rollout = state.Rollout{Revision: 1, Paused: true}
-	hint := wantInProject(t, v, "", "rollout_paused revision 1")[0].Hint
-	if strings.Contains(hint, "rollback") || !strings.Contains(hint, "deploy --resume") {
-		t.Errorf("the hint is %q", hint)
+func TestPausedReleaseSuggestsRollbackOnlyIfItHelps(t *testing.T) {
+	for name, tc := range map[string]struct {
+		rollout state.Rollout
+		helps   bool
+	}{
+		"after a healthy revision":   {state.Rollout{Revision: 4, Good: 3, Paused: true}, true},
+		"without a healthy revision": {state.Rollout{Revision: 4, Paused: true}, false},
+		"a rollback":                 {state.Rollout{Revision: 4, Good: 2, Back: true, Paused: true}, false},
+	} {
+		v := withProject(func(*state.Project) {})
+		v.Cluster.Rollout = tc.rollout
+		hint := wantInProject(t, v, "", "rollout_paused revision 4")[0].Hint
+		if strings.Contains(hint, "rollback") != tc.helps || !strings.Contains(hint, "deploy --resume") {
+			t.Errorf("%s: the hint is %q", name, hint)
+		}
 	}
 }
