@@ -223,10 +223,12 @@ func (r *round) replaceable(s state.Service, i state.Instance) (unfit string, di
 }
 
 // rollbackStopsRegardless reports whether a rollback stops an instance even if its replacement does not fit.
-// A working instance with data stays, because no other instance can serve that data.
+// A healthy stateful instance stays, because no other instance can serve its data. That instance must not
+// hold up a restore, though, or the restore would later discard all writes from the wait.
 func (r *round) rollbackStopsRegardless(s state.Service, i state.Instance) bool {
 	servesData := (s.Stateful || r.hasStatefulSidecar(s)) && i.Unhealthy == ""
-	return r.Cluster.Rollout.Back && !servesData
+	delaysRestore := len(r.Cluster.Rollout.Restores) > 0 && !holdsCopy(r.Cluster, s.Name)
+	return r.Cluster.Rollout.Back && (!servesData || delaysRestore)
 }
 
 // Short maps each service for which a spec cannot be rolled out to the reason:

@@ -172,6 +172,9 @@ func (r *round) retireSidecars(s state.Service) {
 		owner, _ := r.Cluster.Instances.Get(i.Owner)
 		if settled(i) && owner.Service == definition.Name && owner.Phase != state.Starting {
 			leaving := !owner.Active() || (owner.Role == state.RoleServing && r.unwanted(definition, owner) != "")
+			if why := r.Pending[definition.Name]; leaving && why != "" {
+				r.pend(s.Name, why)
+			}
 			if leaving || allowed <= 0 || r.inUpdateDelay(s) {
 				continue
 			}
