@@ -65,7 +65,7 @@ func TestGoAPIIsCompatible(t *testing.T) {
 	}
 	current := filepath.Join(t.TempDir(), "current.api")
 	a.export(releases.Root(t), current)
-	for _, release := range releases.Compatible() {
+	for _, release := range releases.Compatible(t) {
 		// The export format may depend on the tool's version.
 		old := releases.Cached(t, release, "api-"+checksum(tool)[:8], func(path string) {
 			a.export(releases.Source(t, release), path)

@@ -67,6 +67,16 @@ func fixtures() []fixture {
 		{"v16", 16, "78557c8a", 6, 3, true, "da93f09e2fe43e74"},
 		{"v17", 17, "3e61291d", 6, 3, true, "cf517cf0bf1bb67c"},
 		{"v17-previews", 17, "d2f6e704", 2, 3, true, "ca17b5fd1a204ba8"},
+		{"v18", 18, "d87df0c7", 6, 3, true, "490046e9984defa3"},
+		{"v19", 19, "c112898f", 6, 3, true, "90dedb96ba90a106"},
+	}
+}
+
+func TestEveryPublishedFormatHasAFixture(t *testing.T) {
+	for _, v := range releases.Published(t) {
+		if !slices.ContainsFunc(fixtures(), func(f fixture) bool { return f.format == v.Format }) {
+			t.Errorf("state format %d of %s has no fixture; see docs/reference/compatibility.md", v.Format, v.Commit)
+		}
 	}
 }
 

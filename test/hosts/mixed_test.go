@@ -20,9 +20,10 @@ import (
 // the versions differ, each of them leads, deploys and rolls back.
 func TestMixedVersions(t *testing.T) {
 	testenv.Release(t)
-	for _, release := range []string{releases.Baseline, releases.Format8, releases.Latest} {
+	latest := releases.Latest(t)
+	for _, release := range []string{releases.Baseline, releases.Format8, releases.Format17, latest} {
 		t.Run(release, func(t *testing.T) {
-			if release != releases.Latest {
+			if release != latest {
 				testenv.Full(t)
 			}
 			testMixedVersions(t, releases.Binary(t, release))

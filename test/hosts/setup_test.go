@@ -114,7 +114,7 @@ func (l *laptop) interrupt(when string, args ...string) {
 // TestSetupUpgrades upgrades three hosts with a standby under requests and writes.
 func TestSetupUpgrades(t *testing.T) {
 	testenv.Release(t)
-	old := releases.Binary(t, releases.Latest)
+	old := releases.Binary(t, releases.Latest(t))
 	p := &pairScene{scene: bootWith(t, 3, false)}
 	p.loadBackend()
 	l := newLaptop(p.scene)

@@ -43,7 +43,7 @@ func (s *stack) sideServes(project, version string) {
 func TestUpgradeKeepsSideProjects(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
-	for _, release := range []string{releases.Format12, releases.Latest} {
+	for _, release := range []string{releases.Format12, releases.Latest(t)} {
 		t.Run(release, func(t *testing.T) { testSideProjects(t, release) })
 	}
 }

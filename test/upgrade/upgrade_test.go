@@ -21,7 +21,7 @@ import (
 func TestUpgradeFromLatestRelease(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	for _, release := range slices.Compact([]string{releases.Format17, releases.Latest}) {
+	for _, release := range slices.Compact([]string{releases.Format17, releases.Format19, releases.Latest(t)}) {
 		t.Run(release, func(t *testing.T) { testUpgrade(t, release, "") })
 	}
 }

@@ -8,71 +8,88 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/testenv"
 )
 
 const (
-	// Latest is the release that the API and upgrade tests compare with. Advance it
-	// after each release, and keep the previous value in Compatible. The other names never move.
-	Latest = "d2f6e704"
+	// Format19 is the release with state format 19 from which upgrades are always tested.
+	Format19 = "95aedb0c"
 	// Format17 is the release with state format 17 from which upgrades are always tested.
 	Format17 = "d2f6e704"
+	// Format12 is the release with state format 12 from which upgrades are always tested.
+	Format12 = "94040741"
+	// Format9 is the last release with state format 9, before revisions included directories.
+	Format9 = "b9557ea4"
 	// Format8 is the last release with state format 8, before releases recorded their stages and
 	// backups had ledgers.
 	Format8 = "f2c5d376"
 	// Format7 is the last release with state format 7, before revisions were encrypted
 	// and included the project's files.
 	Format7 = "b5e9cb1"
-	// Format9 is the last release with state format 9, before revisions included directories.
-	Format9 = "b9557ea4"
-	// Format10 is the last release with state format 10, before sidecars and capacity estimates.
-	Format10 = "2fcc2d82"
-	// Format11 is the last release with state format 11, before the host pool and side projects.
-	Format11 = "c0065568"
-	// firstFormat12 is the first release with the host pool and side projects.
-	firstFormat12 = "3bfe161c"
-	// secretsDenied is the first release that denies production's secrets to side projects.
-	secretsDenied = "6b328138"
-	// Format12 is the release with state format 12 from which upgrades are always tested.
-	Format12 = "94040741"
-	// lastFormat12 is the last release before the facts of backups and releases were recorded.
-	lastFormat12 = "c8281344"
-	// format13 is the last release before rounds of maintenance and declared previews.
-	format13 = "96254393"
-	// format14 is the last release before hooks and reports of work.
-	format14 = "971d9ea2"
-	// format15 is the last release before the host pool had an ID.
-	format15 = "9aa82bbe"
-	// format16 is the last release before rehearsed migrations and customer domains.
-	format16 = "78557c8a"
-	// firstFormat17 is the first release with rehearsed migrations and customer domains.
-	firstFormat17 = "06f8ef09"
-	// restartsWait is the first release in which a database's restart waits for its restore.
-	restartsWait = "64b8b74f"
-	// kernelDials is the first release in which an overloaded host keeps using the other hosts' instances.
-	kernelDials = "f7b0bd1f"
-	// thirdPatch17 is version 0.18.3.
-	thirdPatch17 = "bf3dece1"
 	// Baseline is the first release with a compatibility promise.
 	Baseline = "c7aaaa7"
 	// Oldest is the oldest release with certificates and backups.
 	Oldest = "bbc9f5d"
 )
 
-// Compatible returns the releases whose Go API this version must keep, oldest first. Latest has kept the
-// API of all releases before it, so only the full tier spends the time to build each of them.
-func Compatible() []string {
-	if !testenv.IsFull() {
-		return []string{Baseline, Latest}
+// Version is a row of the table of versions that has a commit.
+type Version struct {
+	Commit string
+	// Format is the state format.
+	Format int
+}
+
+var versionRow = regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `([0-9a-f]{7,})` \\| (\\d+) \\|$")
+
+// Published returns the versions in docs/reference/compatibility.md that precede this version, newest first.
+func Published(t testing.TB) []Version {
+	t.Helper()
+	page := filepath.Join(Root(t), "docs/reference/compatibility.md")
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
 	}
-	return slices.Compact([]string{
-		Baseline, Format7, Format8, Format9, Format10, Format11, firstFormat12, secretsDenied, Format12, lastFormat12, format13,
-		format14, format15, format16, firstFormat17, restartsWait, kernelDials, thirdPatch17, Format17, Latest,
-	})
+	var all []Version
+	for _, row := range versionRow.FindAllStringSubmatch(string(text), -1) {
+		format, err := strconv.Atoi(row[2])
+		if err != nil {
+			t.Fatalf("%s: %v", page, err)
+		}
+		all = append(all, Version{Commit: row[1], Format: format})
+	}
+	if len(all) == 0 {
+		t.Fatalf("%s has no table of versions", page)
+	}
+	return all
+}
+
+// Latest returns the commit of the newest published version, which the API and upgrade tests compare with.
+func Latest(t testing.TB) string {
+	t.Helper()
+	return Published(t)[0].Commit
+}
+
+// Compatible returns the releases whose Go API this version must keep. Latest has kept the API of
+// all releases before it, so only the full tier spends the time to build each of them.
+func Compatible(t testing.TB) []string {
+	t.Helper()
+	commits := []string{Format19}
+	for n, v := range Published(t) {
+		if n == 0 || v.Commit == Baseline || testenv.IsFull() {
+			commits = append(commits, v.Commit)
+		}
+		if v.Commit == Baseline {
+			break
+		}
+	}
+	slices.Sort(commits)
+	return slices.Compact(commits)
 }
 
 // Root returns the root directory of the checkout.

@@ -21,6 +21,8 @@ const (
 	pages = `[^/]*\.md|(docs|examples)/.*\.md|docs/(images|man)/.*`
 	// embeddedPage is a part of the product.
 	embeddedPage = "docs/runbooks.md"
+	// versionsPage has the table from which package releases takes the earlier versions.
+	versionsPage = "docs/reference/compatibility.md"
 	// tooling runs the tests, and does not decide what they check.
 	tooling = `(\.github|test/internal/(runner|mutants))/.*`
 )
@@ -90,6 +92,8 @@ func (src *source) fingerprint(s stage) string {
 	counts := func(name string) bool {
 		switch {
 		case isRead(name) || name == embeddedPage:
+			return true
+		case name == versionsPage && strings.Contains(code, "releases."):
 			return true
 		case isPage(name):
 			return strings.Contains(code, path.Base(name))

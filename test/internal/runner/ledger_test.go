@@ -13,7 +13,7 @@ const page = "../docs/guide.md"
 
 func TestMain(m *testing.M) { println("main") }
 func TestA(t *testing.T)    { rig{}.read(page); shared() }
-func TestB(t *testing.T)    { println("b"); shared() }
+func TestB(t *testing.T)    { println("b"); releases.Latest(t); shared() }
 func shared()               { println("both") }
 func (rig) read(string)     { println("helper") }
 func (rig) ServeHTTP()      { println("handler") }
@@ -54,6 +54,7 @@ func TestPassLastsWhileTheProductAndItsTestsAreUnchanged(t *testing.T) {
 		{file: "p/new_test.go", text: "package p\nfunc TestC(t *testing.T) {}"},
 		{file: "docs/guide.md", left: "a"},
 		{file: "data/data_test.go", left: "b"},
+		{file: versionsPage, left: "b"},
 		{file: "p/p_test.go", text: edit("helper"), left: "a"},
 		{file: "p/p_test.go", text: edit("b"), left: "b"},
 		{file: "p/p_test.go", text: edit("both"), left: "ab"},
