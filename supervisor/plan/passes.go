@@ -34,7 +34,7 @@ const (
 	FactVerdicts  Fact = "verdicts"
 	FactPending   Fact = "pending"
 	// FactDoubts is the set of services whose rollout is held because clients may be
-	// getting worse responses.
+	// getting worse responses, and the set of those that a paused release has broken.
 	FactDoubts Fact = "doubts"
 	// FactStages is the stage of each service that a release or restart is updating.
 	FactStages Fact = "stages"
@@ -98,6 +98,9 @@ func judgingPasses() []Pass {
 			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}, state.Fail{}},
 			run:      (*round).rollout,
 			holds:    (*round).rollsBackSideProject,
+		}, {
+			Name: "paused release", Reads: []Fact{FactTraffic}, Writes: []Fact{FactDoubts},
+			run: (*round).judgePaused,
 		}, {
 			Name: "canary verdict", Reads: []Fact{FactTrials, FactTraffic, FactHosts}, Writes: []Fact{FactVerdicts},
 			Commands: []state.Command{state.EndCanary{}, state.Drain{}},

@@ -148,6 +148,8 @@ func (r *round) count(s state.Service) count {
 func (r *round) unwanted(s state.Service, i state.Instance) string {
 	mayStay := settled(i) || i.Revision == s.Hash
 	switch {
+	case r.goesBack(s, i):
+		return "its release has failed and cannot be rolled back entirely"
 	case r.held(s) && (mayStay || (i.Phase == state.Starting && worksOnData(r.Cluster, i))):
 		// The update may not replace the instance, but the reasons below still apply.
 	case i.Revision == state.RevisionAdopted && openJobOf(r.Cluster, s) != "":

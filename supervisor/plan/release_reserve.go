@@ -92,12 +92,13 @@ func (r *round) reinstate(s state.Service, want int) {
 	}
 	why := "its definition is active again"
 	if r.Cluster.Rollout.Paused {
-		if why = releasePaused; changesDataOf(r.Cluster, s) {
-			return
-		}
+		why = releasePaused
 	}
+	// If the reserves may be unable to use a dependency, they replace only the instances that fail.
+	keepsNew := r.Cluster.Rollout.Paused && changesDataOf(r.Cluster, s) && !r.broken[s.Name]
 	for i := range r.Cluster.Replicas(s.Name) {
-		if i.Phase == state.Ready && i.Revision == s.Hash {
+		stays := i.Revision == s.Hash || (keepsNew && i.Unhealthy == "" && i.Avoided == "")
+		if i.Phase == state.Ready && stays {
 			want--
 		}
 	}

@@ -43,6 +43,8 @@ type visited struct {
 	seconds map[string][]plan.Second
 	byRoute routeTraffic
 	excess  map[string]float64
+	// rejectsRollbacks turns each rollback into a pause, as the leader does if a check fails.
+	rejectsRollbacks bool
 }
 
 // visit returns a world in which the services are healthy.
@@ -106,6 +108,10 @@ func (v *visited) step() {
 		Avoided: v.avoided, Traffic: v.admitted, FailingRoutes: v.byRoute.findings, Excess: v.excess,
 	})
 	for _, s := range r.Steps {
+		if back, ok := s.Command.(state.RollBack); ok && v.rejectsRollbacks {
+			v.must(state.PauseRollout{Revision: back.Revision, Why: back.Why})
+			break
+		}
 		v.must(s.Command)
 	}
 	v.gone()

@@ -2,6 +2,8 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -11,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
@@ -41,6 +44,47 @@ func TestReleasesAsClientsSeeThem(t *testing.T) {
 	// The verdicts by error rate, by avoidance and by route all count requests, and any may come first.
 	s.event(state.EventReleaseFailed, " requests")
 	s.serves(1, "WORK_MS=6")
+}
+
+// A release breaks a site and turns on a cache's append-only file, which rules out its rollback.
+func TestBrokenSiteGoesBackWithoutItsCache(t *testing.T) {
+	testenv.Release(t)
+	t.Parallel()
+	binary, image := build(t)
+	s := newSite(t, binary, "1s")
+	s.name = "guarded"
+	file := func(environment, monitor, persistence string) string {
+		keys := "    depends_on: [guarded-cache]\n    deploy: {update_config: {monitor: " + monitor + "}}"
+		return s.file(image, environment, keys) + fmt.Sprintf(`  guarded-cache:
+    image: %s
+    command: [redis-server, --dir, /data, %s]
+    volumes: [guarded:/data]
+    x-database: {engine: redis}
+    deploy: {update_config: {monitor: 1s}}
+volumes: {guarded: {}}
+`, dbtest.RedisImage(t), persistence)
+	}
+	if err := errors.Join(s.WriteCompose(file(`WORK_MS: "6"`, "1s", `--save, ""`)), s.Start(s.ctx)); err != nil {
+		t.Fatal(err)
+	}
+	s.event(state.EventReleaseHealthy, "revision 1")
+	old := s.soleInstance(s.name, state.Ready)
+	s.lightLoad(demo.LoadOptions{Open: true, Rate: 40, Fresh: 0.5})
+	s.deploys(file(`FAIL: "1"`, "5m", `--appendonly, "yes"`), 1, "guarded-cache would lose the keys")
+	s.eventually("only the old instance is left", func() string {
+		for _, i := range s.instances() {
+			if i.Service == s.name && (i.ID != old.ID || i.Phase != state.Ready) {
+				return fmt.Sprintf("%s is %s", i.Name, i.Phase)
+			}
+		}
+		return ""
+	})
+	_, end := s.lightLoad(demo.LoadOptions{Open: true, Rate: 40, Fresh: 0.5})
+	lossless(t, end())
+	cache := s.soleInstance("guarded-cache", state.Ready)
+	if out, err := rig.Docker(s.ctx, "exec", cache.Container, "redis-cli", "CONFIG", "GET", "appendonly"); err != nil || !strings.Contains(out, "yes") {
+		t.Errorf("the cache has the setting %q: %v", out, err)
+	}
 }
 
 // removeRepository removes all tags of a repository when the test ends.
