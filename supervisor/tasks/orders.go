@@ -35,9 +35,12 @@ type Orders struct {
 }
 
 // BeginTask assigns an operator's task to a host. If the request is rejected,
-// an *exchange.Error gives the reason.
+// an *exchange.Error gives the reason. If the requested restore is already running, it returns that task.
 func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task, error) {
 	c, _ := b.Runner.Cluster.Current()
+	if t, repeated := runningRestore(c, o); repeated {
+		return t, nil
+	}
 	if options, ok := pitr.Unrecorded(c, o.Backup); ok && o.Kind == state.TaskRestore && o.RestoreOptions == (state.RestoreOptions{}) {
 		o.RestoreOptions = options
 	}
@@ -76,12 +79,33 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if err = b.Runner.Cluster.Propose(ctx, cmds...); errors.Is(err, state.ErrRefused) {
 		// Another operation may have started since the check.
 		c, _ = b.Runner.Cluster.Current()
+		if t, repeated := runningRestore(c, o); repeated {
+			return t, nil
+		}
 		err = cmp.Or(b.checkTurn(c, o, service, host), err)
 	}
 	if err != nil {
 		return state.Task{}, err
 	}
 	return b.awaitBegun(ctx, cmd, before)
+}
+
+// runningRestore returns the task that is already carrying out an order to restore. If the order waited for
+// its turn instead, it would discard the writes that follow the first restore.
+func runningRestore(c state.Cluster, o exchange.TaskOrder) (state.Task, bool) {
+	for t := range c.Tasks.Values() {
+		restores := o.Kind == state.TaskRestore && t.Kind == state.TaskRestore
+		sameData := t.Backup == o.Backup && t.Only == o.Only && t.To == o.To
+		// The daemon may have added a location and a key to the first order.
+		sameSource := o.From == "" || (t.From == o.From && (o.Service == "" || t.Service == o.Service))
+		sameKey := o.SignedBy == "" || t.SignedBy == o.SignedBy
+		if restores && sameData && sameSource && sameKey {
+			// checkTurn rejects the order if the task may never end.
+			h, _ := c.Hosts.Get(t.Host)
+			return t, !h.IsLost()
+		}
+	}
+	return state.Task{}, false
 }
 
 // checkTurn returns an error if an order must wait for another operation.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/busy"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -72,5 +73,73 @@ func TestOrderDoesNotWaitForASwapOnALostHost(t *testing.T) {
 	_, err := Orders{Runner: f.runner}.BeginTask(t.Context(), exchange.TaskOrder{Kind: state.TaskBackup, Service: "db"})
 	if e, ok := errors.AsType[*exchange.Error](err); !ok || e.WaitsFor != "" || !strings.Contains(e.Message, "host a is lost") {
 		t.Errorf("the order returned %#v", err)
+	}
+}
+
+func TestRepeatedRestoreFollowsTheRunningTask(t *testing.T) {
+	type order = exchange.TaskOrder
+	location := state.RestoreOptions{From: "/backups/c/db", Trust: true}
+	for name, tc := range map[string]struct {
+		// first and second edit an order to restore the live data. first applies to both orders.
+		first, second func(*order)
+		follows       bool
+	}{
+		"the same order":      {follows: true},
+		"another operator":    {second: func(o *order) { o.By = "alice" }, follows: true},
+		"into a new database": {first: func(o *order) { o.To = "database:copy" }, follows: true},
+		"into a side project": {first: func(o *order) { o.To = "service:staging.db" }, follows: true},
+		"by location":         {first: func(o *order) { o.Service, o.RestoreOptions = "db", location }, follows: true},
+		"a point in time":     {first: func(o *order) { o.Backup, o.RestoreOptions = state.Point{Service: "db"}.ID(), location }, follows: true},
+		"another destination": {second: func(o *order) { o.To = "database:copy" }},
+		"only one database":   {second: func(o *order) { o.Only = "shop" }},
+		"another backup":      {first: func(o *order) { o.Service, o.RestoreOptions = "db", location }, second: func(o *order) { o.Backup = "db-2" }},
+		"another location":    {second: func(o *order) { o.Service, o.RestoreOptions = "db", location }},
+		"a required key":      {second: func(o *order) { o.SignedBy = "key" }},
+		"a restore test":      {second: func(o *order) { o.Kind = state.TaskDrill }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newRestoreFixture(t)
+			f.deploySide("staging", nil, state.ProjectOptions{})
+			o := order{Kind: state.TaskRestore, Backup: f.backup}
+			if tc.first != nil {
+				tc.first(&o)
+			}
+			running := f.order(o).task
+			if tc.second != nil {
+				tc.second(&o)
+			}
+			got, err := Orders{Runner: f.runner}.BeginTask(t.Context(), o)
+			if tc.follows && (err != nil || got.ID != running.ID) {
+				t.Errorf("the order returned task %q and %v, want task %s", got.ID, err, running.ID)
+			}
+			if !tc.follows && !busy.Is(err) {
+				t.Errorf("the order returned task %q and %v, want it to wait", got.ID, err)
+			}
+		})
+	}
+}
+
+// racedCluster commits every proposal twice, as if another host had been faster with the same order.
+type racedCluster struct{ Cluster }
+
+func (c racedCluster) Propose(ctx context.Context, cmds ...state.Command) error {
+	return errors.Join(c.Cluster.Propose(ctx, cmds...), c.Cluster.Propose(ctx, cmds...))
+}
+
+func TestSimultaneousRestoresShareATask(t *testing.T) {
+	f := newRestoreFixture(t)
+	f.runner.Cluster = racedCluster{f.runner.Cluster}
+	got := f.order(exchange.TaskOrder{Kind: state.TaskRestore, Backup: f.backup}).task
+	if running, _ := f.c.Tasks.Get("db"); got.ID != running.ID {
+		t.Errorf("the order returned task %q, want %q", got.ID, running.ID)
+	}
+}
+
+func TestRepeatedRestoreDoesNotFollowASwapOnALostHost(t *testing.T) {
+	f := newRestoreFixture(t)
+	o := exchange.TaskOrder{Kind: state.TaskRestore, Backup: f.backup}
+	f.commit(state.ReportLoaded{Task: f.order(o).task.ID, Service: "db"}, state.LoseHost{Name: "a"})
+	if _, err := (Orders{Runner: f.runner}).BeginTask(t.Context(), o); err == nil || !strings.Contains(err.Error(), "host a is lost") {
+		t.Errorf("the order returned %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -188,6 +189,21 @@ services:
 	d.runs(1, "wiki has the restored data, but is not ready after 3s", "backup", "restore", bad, "--yes", "--ready-timeout", "3s")
 	d.runs(0, "wiki is ready", "backup", "restore", good, "--yes")
 	d.has("wiki", "ls /data", "page")
+}
+
+func TestRepeatedRestoreRestoresOnce(t *testing.T) {
+	testenv.Release(t)
+	t.Parallel()
+	s := startMigratedSite(t, dbtest.PostgresImage(t))
+	// The load of this table takes until the second command has started.
+	s.sql("db", "CREATE TABLE slow (n int); INSERT INTO slow VALUES (1); ALTER TABLE slow ADD CHECK (pg_catalog.pg_sleep(15)::text = '')")
+	id := s.depot.backUp("db", "2 rows")
+	first, err := s.Client.RestoreBackup(s.ctx, id, api.BackupUse{})
+	s.depot.must(err)
+	s.run("", 0, []string{"task " + first.Task.ID + " "}, "backup", "restore", id, "--yes")
+	if copies := s.sql("db", "SELECT count(*) FROM pg_database WHERE datname LIKE '%before%'"); copies != "1" {
+		t.Errorf("the data was replaced %s times", copies)
+	}
 }
 
 // TestDatabaseInsideRestoredFiles has a database whose directory is in another service's backup.
