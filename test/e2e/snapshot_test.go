@@ -179,6 +179,55 @@ func TestHostBootedFromSnapshot(t *testing.T) {
 	}
 }
 
+// TestStateDirectoryIsPutBack follows the manual's way back from an upgrade on a single host.
+func TestStateDirectoryIsPutBack(t *testing.T) {
+	testenv.Release(t)
+	t.Parallel()
+	for name, later := range map[string]string{"retained": "SELECT 1", "recycled": "CHECKPOINT"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a := newArchived(t, "putback-"+name).start(t, "continuous: true, verify: never")
+			a.sql("CREATE TABLE t (day text); INSERT INTO t VALUES ('sunday')")
+			a.awaitBase(time.Time{})
+			stateDir, earlier := filepath.Join(a.Dir, "state"), t.TempDir()
+			a.check(a.Stop())
+			a.replaceDir(earlier, stateDir)
+			a.check(a.Start(a.ctx))
+			a.awaitSQL("SELECT 1", "1")
+			a.sql("INSERT INTO t VALUES ('monday')")
+			a.awaitArchived(a.nextSecond())
+			a.sql(later)
+			container := a.container(a.db)
+
+			a.check(a.Stop())
+			a.check(os.Rename(stateDir, stateDir+".upgraded"))
+			a.replaceDir(stateDir, earlier)
+			a.check(a.Start(a.ctx))
+			a.awaitSQL("SELECT 1", "1")
+			a.sql("INSERT INTO t VALUES ('tuesday')")
+			written := time.Now()
+			a.eventually("the archive has the last write", func() string {
+				status, err := a.Client.Status(a.ctx)
+				a.check(err)
+				for _, p := range status.Problems {
+					if p.Key == problems.DataRewound || p.Key == problems.MigrationMissing {
+						t.Fatalf("a current primary has the problem %+v", p)
+					}
+				}
+				if b := a.backups(a.db).Services[0].Continuous; b.Latest == nil || !b.Latest.Began.After(written) {
+					return fmt.Sprintf("%+v", b)
+				}
+				return ""
+			}, wait.Within(2*slowTimer))
+			if now := a.container(a.db); now != container {
+				t.Errorf("the primary %s was replaced by %s", container, now)
+			}
+			a.awaitSQL("SELECT string_agg(day, ' ') FROM t", "sunday monday tuesday")
+			a.runs(0, "replayed the WAL", "backup", "verify", a.db, "--at", "latest")
+		})
+	}
+}
+
 // TestUpgradeNeedsNoReconciliation replaces a release without ledgers while it has WAL that it has
 // uploaded but not recorded, and a dump that it has forgotten.
 func TestUpgradeNeedsNoReconciliation(t *testing.T) {

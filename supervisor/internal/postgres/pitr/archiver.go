@@ -60,10 +60,12 @@ type Archiver struct {
 	Options
 	// startError is the reason why the receivers could not be started.
 	startError atomic.Pointer[error]
+	// catchUpTimeout is the constant of that name, except in tests.
+	catchUpTimeout time.Duration
 }
 
 // New returns an Archiver. Call Run to start it.
-func New(o Options) *Archiver { return &Archiver{Options: o} }
+func New(o Options) *Archiver { return &Archiver{Options: o, catchUpTimeout: catchUpTimeout} }
 
 // worker is a goroutine that runs while the state calls for it.
 type worker struct {

@@ -82,16 +82,35 @@ func (u *uploader) checkFork(ctx context.Context, c state.Cluster, h state.Chain
 		}
 	}
 	p, found, err := foreignPiece(ctx, pieces, dir, h.Signer, u.spoolOf(u.service, h), u.copy.End)
+	if found {
+		if found, err = u.confirmFork(ctx, c, h, p.span); err != nil {
+			return fmt.Errorf("compare the database with the WAL in %s: %w", u.target, err)
+		}
+	}
 	if !found {
 		u.compared = u.compared || err == nil
 		return err
 	}
-	if err := u.reportRewind(ctx, c, h); err != nil {
-		return errors.Join(errForked, err)
-	}
 	file := state.UnknownFile{Target: u.copy.Target, Archive: true, Chain: h.ID, At: lastBefore(pieces, p.to), Signer: h.Signer}
 	err = u.propose(ctx, state.ReportUnknownFiles{Service: u.service, Files: []state.UnknownFile{file}})
 	return errors.Join(fmt.Errorf("%w: %s", errForked, path.Join(dir, p.name())), err)
+}
+
+// confirmFork stops the database if it lacks the last foreign piece of a target. It returns false if
+// the spool has meanwhile received that piece, so that the chain can continue.
+func (u *uploader) confirmFork(ctx context.Context, c state.Cluster, h state.Chain, p span) (bool, error) {
+	if suspect, err := u.mayBeRewound(c, h); err != nil || !suspect {
+		return true, err
+	}
+	lacks, err := u.serverLacks(ctx, p)
+	if err != nil {
+		return true, err
+	}
+	if lacks {
+		return true, u.propose(ctx, state.ReportRewind{Service: u.service, Host: u.Host, Chain: h.ID})
+	}
+	own, err := u.spoolOf(u.service, h).wrote(p)
+	return !own, err
 }
 
 // abandoned reports whether a piece has WAL from after the promotion that ended its timeline.

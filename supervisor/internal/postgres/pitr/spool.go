@@ -200,6 +200,18 @@ func (s spool) next(from state.LSN, limit int64) (span, []byte, error) {
 	return found, data, nil
 }
 
+// reach returns how far the complete records after a position extend. It stops at limit or soon after.
+func (s spool) reach(at, limit state.LSN) (state.LSN, error) {
+	for at < limit {
+		found, data, err := s.resume(at)
+		if err != nil || len(data) == 0 {
+			return at, err
+		}
+		at = found.to
+	}
+	return at, nil
+}
+
 // resume returns the next piece after a position. The piece starts at a later segment if the
 // position is 0, or if the spool can never continue from it: segments were trimmed while
 // a target was down, or were lost or damaged.
