@@ -23,19 +23,26 @@ type SiteQueue struct {
 // customBadGateway matches a directive that would get the 502 with which the balancer holds a request.
 var customBadGateway = regexp.MustCompile(`\berror_page\b[^;]*\b502\b`)
 
-// unrepeatable matches the directives with which a request cannot continue in another location. A subrequest
-// would be repeated and would overwrite $supervisord_queue, and the rest of an unbuffered body would be lost.
-var unrepeatable = regexp.MustCompile(`(?m)(?:^|[;{}])\s*(?:auth_request\s|mirror\s|\w+_request_buffering\s+["']?off)`)
+// A held request continues in another location, which these directives prevent.
+var (
+	// A subrequest would be repeated, and would overwrite $supervisord_queue.
+	subrequest = regexp.MustCompile(`(?m)(?:^|[;{}])\s*(?:auth_request|mirror)\s`)
+	// The rest of an unbuffered body would be lost.
+	unbufferedBody = regexp.MustCompile(`(?m)(?:^|[;{}])\s*\w+_request_buffering\s+["']?(?i:off)`)
+)
 
-// canResume reports whether the custom directives of a site's server block let a held request continue.
-func (c Config) canResume(ingress Ingress) bool {
+// hasDirective reports whether a site's server block has or inherits an operator's directive.
+func (c Config) hasDirective(ingress Ingress, directive *regexp.Regexp) bool {
+	if directive.MatchString(c.Supplement.Inherited) {
+		return true
+	}
 	if len(ingress.Paths) == 0 {
-		return !unrepeatable.MatchString(ingress.Directives.Text)
+		return directive.MatchString(ingress.Directives.Text)
 	}
 	hosts := hostsKey(Site{Ingress: ingress})
-	return !slices.ContainsFunc(c.Sites, func(s Site) bool {
+	return slices.ContainsFunc(c.Sites, func(s Site) bool {
 		text := s.Ingress.Directives.Text
-		return text != "" && hostsKey(s) == hosts && unrepeatable.MatchString(text)
+		return text != "" && hostsKey(s) == hosts && directive.MatchString(text)
 	})
 }
 
@@ -43,7 +50,10 @@ func (c Config) canResume(ingress Ingress) bool {
 // ingress must have its defaults.
 func (c Config) queueSeconds(ingress Ingress) float64 {
 	off := c.Instances == "" || ingress.Timeouts.Queue == QueueOff
-	if off || ingress.Protocol == ProtocolGRPC || customBadGateway.MatchString(ingress.Directives.Text) || !c.canResume(ingress) {
+	if off || ingress.Protocol == ProtocolGRPC || customBadGateway.MatchString(ingress.Directives.Text) {
+		return 0
+	}
+	if c.hasDirective(ingress, subrequest) || c.hasDirective(ingress, unbufferedBody) {
 		return 0
 	}
 	return cmp.Or(ingress.Timeouts.Queue, ingress.Timeouts.Read).Seconds()

@@ -130,16 +130,24 @@ func (c Config) canHold(s Site) bool {
 	if s.Sleep.Timeout <= 0 {
 		return false
 	}
-	grpc := s.Ingress.Protocol == ProtocolGRPC
+	if s.Ingress.Protocol == ProtocolGRPC && c.maySetAccessHandler(s) {
+		return false
+	}
 	for n := range c.Sites {
-		other := &c.Sites[n]
-		text := other.Ingress.Directives.Text
-		needsHandler := (grpc && hostsKey(*other) == hostsKey(s)) || passesTo(text, s.Service)
-		if needsHandler && (c.Supplement.AccessHandler || maySet(text, "access_by_lua")) {
+		text := c.Sites[n].Ingress.Directives.Text
+		if passesTo(text, s.Service) && (c.Supplement.AccessHandler || maySet(text, "access_by_lua")) {
 			return false
 		}
 	}
 	return true
+}
+
+// maySetAccessHandler reports whether a site's locations may inherit the operator's access_by_lua handler.
+func (c Config) maySetAccessHandler(s Site) bool {
+	setsIt := func(other Site) bool {
+		return maySet(other.Ingress.Directives.Text, "access_by_lua") && hostsKey(other) == hostsKey(s)
+	}
+	return c.Supplement.AccessHandler || slices.ContainsFunc(c.Sites, setsIt)
 }
 
 func passesTo(directives, service string) bool {

@@ -23,6 +23,9 @@ type Supplement struct {
 	AccessHandler bool
 	// HeaderFilter reports the same of header_filter_by_lua.
 	HeaderFilter bool
+	// Inherited holds the main file's directives that determine whether a request can be held: auth_request,
+	// mirror and the buffering of request bodies.
+	Inherited string
 }
 
 // Hashes selects hash tables of nginx. With their default size, names may have about 46 characters.

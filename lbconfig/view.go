@@ -136,6 +136,8 @@ type siteView struct {
 	Closed bool
 	// MaySleep is set if requests can wait for a server.
 	MaySleep bool
+	// WaitsInPlace is set if those requests wait before their body is read, because it could not be sent again.
+	WaitsInPlace bool
 	ownView
 	// Repeat is set in the view for retrying a request that an instance did not
 	// receive.
@@ -199,6 +201,8 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	}
 	v.Sticky = viewOfSticky(site, v.Dynamic)
 	v.MaySleep = v.Dynamic && c.canHold(site)
+	streamsBodies := c.hasDirective(ingress, unbufferedBody) && !c.maySetAccessHandler(site)
+	v.WaitsInPlace = v.MaySleep && (v.GRPC || streamsBodies)
 	v.RetriesMissing = v.Dynamic && !v.GRPC
 	// A location has only one header filter, so a custom filter takes precedence.
 	customFilter := strings.Contains(ingress.Directives.Text, "header_filter_by_lua")

@@ -102,6 +102,12 @@ func (m mainConf) supplement(accessLog, cacheDir string) (s lbconfig.Supplement,
 			s.AccessHandler = true
 		case strings.HasPrefix(words[0], "header_filter_by_lua"):
 			s.HeaderFilter = true
+		case words[0] == "auth_request", words[0] == "mirror":
+			if !slices.Contains(words, "off") {
+				s.Inherited += strings.Join(words, " ") + ";"
+			}
+		case strings.HasSuffix(words[0], "_request_buffering"):
+			s.Inherited += strings.Join(words, " ") + ";"
 		case words[0] == "server_names_hash_bucket_size":
 			s.Hashes.ServerNames = false
 		case words[0] == "variables_hash_bucket_size":

@@ -30,9 +30,9 @@ type sleepers struct {
 	notified atomic.Int32
 }
 
-func startSleepers(t *testing.T) *sleepers {
+func startSleepers(t *testing.T, change ...func(base string) string) *sleepers {
 	t.Parallel()
-	s := &sleepers{private: startNginx(t)}
+	s := &sleepers{private: startNginx(t, change...)}
 	s.applier, s.awake = s.private.applier(withLua), s.config()
 	s.awake.Wake = backend(t, "", func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == lbconfig.WakePath && r.Host == "" {
