@@ -48,7 +48,8 @@ type Config struct {
 	// Challenge is the loopback address of the server for ACME challenges under
 	// /.well-known/acme-challenge/, for every hostname. "" disables it.
 	Challenge string
-	// Wake is the loopback address that nginx notifies when it holds a request. It may be "".
+	// Wake is the loopback address that nginx notifies when it holds a request for a sleeping site, and
+	// asks whether a site is full. It may be "".
 	Wake string
 	// Fallback is the certificate for TLS requests to a name without a site.
 	Fallback Certificate

@@ -10,6 +10,9 @@ import (
 // QueueOff is the value of Timeouts.Queue that sends every request to a server immediately.
 const QueueOff time.Duration = -1
 
+// GaugePath is the path at Config.Wake at which nginx asks whether a site's instances are full.
+const GaugePath = "/.supervisord/full"
+
 // SiteQueue is nginx's report on the requests that wait because a site is overloaded.
 type SiteQueue struct {
 	// Held is the number of waiting requests, and Seconds the wait of the oldest.
@@ -18,6 +21,9 @@ type SiteQueue struct {
 	// Served rises with each response of a server. Shed rises with each held request that is rejected or abandoned.
 	Served uint64 `json:"served"`
 	Shed   uint64 `json:"shed"`
+	// Cause names the traffic that waits for the sake of the other requests, or is "" if all requests wait alike.
+	// It is "client ADDRESS" or "route METHOD PATH", whose path may hold a secret.
+	Cause string `json:"cause,omitempty"`
 }
 
 // customBadGateway matches a directive that would get the 502 with which the balancer holds a request.

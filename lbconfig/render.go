@@ -14,16 +14,11 @@ import (
 //go:embed templates
 var templateFiles embed.FS
 
-// lua returns the source of a Lua module.
-func lua(name string) (string, error) {
-	source, err := templateFiles.ReadFile("templates/" + name + ".lua")
-	return string(source), err
-}
-
 var templates = template.Must(template.New("").
 	Funcs(template.FuncMap{
 		"q": quote, "time": nginxTime, "in": in, "of": of, "lookalikes": lookalikes, "list": list,
-		"lua": lua, "holdInPlace": holdInPlace, "aliases": aliases, "trustedHeaders": trustedHeaders,
+		"lua": lua, "luaModules": luaModules,
+		"holdInPlace": holdInPlace, "aliases": aliases, "trustedHeaders": trustedHeaders,
 	}).
 	ParseFS(templateFiles, "templates/*.tmpl"))
 

@@ -294,7 +294,8 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/direct": {
 			"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state",
 		},
-		"supervisor/internal/ingress/avoid":  {"lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
+		"supervisor/internal/ingress/avoid":  {"internal/route", "lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
+		"supervisor/internal/ingress/gauge":  {"autoscale", "lbconfig", "supervisor/peer", "supervisor/sample", "supervisor/state"},
 		"supervisor/internal/ingress/wake":   {"internal/ctxtime", "lbconfig", "supervisor/state"},
 		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/internal/ingress/routestats", "supervisor/state"},
 
@@ -339,7 +340,7 @@ func mayImport() map[string][]string {
 			"supervisor/agent", "supervisor/appmetric", "supervisor/balance", "supervisor/certs", "supervisor/databases",
 			"supervisor/exchange", "supervisor/forecast", "supervisor/history", "supervisor/images", "supervisor/instances",
 			"supervisor/internal/containers/ordered", "supervisor/internal/containers/owners", "supervisor/internal/containers/removal",
-			"supervisor/internal/ingress/avoid",
+			"supervisor/internal/ingress/avoid", "supervisor/internal/ingress/gauge",
 			"supervisor/internal/ingress/publish", "supervisor/internal/ingress/wake", "supervisor/internal/maintenance",
 			"supervisor/internal/names", "supervisor/internal/pool", "supervisor/internal/postgres/locks",
 			"supervisor/internal/postgres/pitr", "supervisor/internal/postgres/standby", "supervisor/internal/postgres/tunnel",

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -98,14 +97,4 @@ func checkBuffering(t *testing.T, url, host string, want bool) {
 	if n, err := io.Copy(io.Discard, resp.Body); finished != want || n != downloadSize {
 		t.Errorf("buffered: %t, want %t; %s with %d bytes: %v", finished, want, resp.Status, n, err)
 	}
-}
-
-func TestUnknownNginxServesDownloadsUnbuffered(t *testing.T) {
-	t.Parallel()
-	p := startNginx(t, func(base string) string {
-		return strings.Replace(base, "http {", "http {\nrewrite_by_lua_block { ngx.config.nginx_version = 9000000 }", 1)
-	})
-	p.change = append(p.change, withLua)
-	p.serve(site("a", backend(t, "", httpDownload)))
-	checkBuffering(t, "http://"+p.public+"/?Content-Type=text/csv", "a.test", false)
 }

@@ -18,12 +18,16 @@ import (
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
-// crowd overloads a site whose instance serves one request at a time, ten per second.
+// crowd overloads a site whose instance serves one request at a time, ten per second. A mock of the daemon
+// reports an accept queue while requests wait for that worker.
 type crowd struct {
 	*private
 	site lbconfig.Site
 	// relieved makes the instance respond immediately.
 	relieved atomic.Bool
+	// hidden makes the daemon find no queue, and waiting counts the requests in that queue.
+	hidden  atomic.Bool
+	waiting atomic.Int64
 	// sent counts the crowd's requests, got those that reached the instance, and served those that were echoed.
 	sent, got, served atomic.Int64
 	// rejection is the latest response other than 200.
@@ -42,12 +46,15 @@ func startCrowd(t *testing.T, queue time.Duration, change ...func(base string) s
 	c.origin = "http://" + c.public
 	c.transport = &http.Transport{DisableKeepAlives: true}
 	c.change = append(c.change, withLua)
+	c.daemon = backend(t, "", c.measure)
 	worker := make(chan struct{}, 1)
 	c.site = site("a", backend(t, "", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // the client checks the echo
 		if r.Method == http.MethodPost {
 			c.got.Add(1)
+			c.waiting.Add(1)
 			worker <- struct{}{}
+			c.waiting.Add(-1)
 			if !c.relieved.Load() {
 				time.Sleep(100 * time.Millisecond)
 			}
@@ -57,9 +64,22 @@ func startCrowd(t *testing.T, queue time.Duration, change ...func(base string) s
 	}))
 	c.site.Ingress.Timeouts = lbconfig.Timeouts{Read: time.Hour, Queue: queue}
 	c.serve(c.site)
-	c.shares(20, "a.test", nil)
+	c.post(t.Context()) // shows the usual latency
+	c.got.Store(0)
+	c.served.Store(0)
 	t.Cleanup(c.relieve)
 	return c
+}
+
+func (c *crowd) measure(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != lbconfig.GaugePath || r.Host != "" {
+		c.Errorf("nginx has requested %s from %q", r.URL, r.Host)
+	}
+	full := "no"
+	if c.waiting.Load() > 0 && !c.hidden.Load() {
+		full = "queue"
+	}
+	fmt.Fprintf(w, "full=%s responses=0 busy=0 offered=0\n", full)
 }
 
 // useTLS moves the site and its clients to HTTPS.
@@ -210,6 +230,24 @@ func TestQueueCanBeOff(t *testing.T) {
 	}
 }
 
+func TestLatencyAloneHoldsNoRequest(t *testing.T) {
+	c := startCrowd(t, 0)
+	c.hidden.Store(true)
+	c.surge(t.Context(), func() bool { return c.served.Load() >= 40 })
+	if q := c.queue(); q.Held > 0 || q.Shed > 0 {
+		t.Errorf("the queue is %+v", q)
+	}
+}
+
+func TestOverloadCutsNoUnbufferedBody(t *testing.T) {
+	c := startCrowd(t, 0, inHTTPBlock("proxy_request_buffering off;"))
+	c.surge(t.Context(), func() bool { return c.served.Load() >= 25 })
+	time.AfterFunc(time.Second, func() { c.relieved.Store(true) })
+	if got := c.postInTwoPackets(); got != "/a%2Fb first second" {
+		t.Errorf("invariant: the instance got %q", got)
+	}
+}
+
 func TestHeldRequestsGet503WithoutInstances(t *testing.T) {
 	c := startCrowd(t, 0)
 	c.surge(t.Context(), c.holdsMany)
@@ -285,10 +323,20 @@ func TestQueueSurvivesADroppedTimer(t *testing.T) {
         end
     }
 }
+# Without timers, nginx cannot ask the daemon.
+location = /full {
+    content_by_lua_block {
+        local overload, full = package.loaded.supervisord_overload, { full = "queue", responses = 0, busy = 0, offered = 0 }
+        overload.measured(overload.record("a"), package.loaded.supervisord_native.now(), full)
+    }
+}
 `)
 	c.serve(c.site)
 	c.do("GET /timers?busy=1", "Host: a.test")
-	c.surge(t.Context(), c.holdsMany)
+	c.surge(t.Context(), func() bool {
+		c.do("GET /full", "Host: a.test")
+		return c.holdsMany()
+	})
 	c.do("GET /timers", "Host: a.test")
 	c.relieved.Store(true)
 	wait.Until(t, "the queue is empty", func(context.Context) error { return wait.Expect(c.queue().Held == 0, "it is %+v", c.queue()) })

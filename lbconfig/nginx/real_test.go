@@ -31,6 +31,8 @@ type private struct {
 	public, status string
 	cmd            *exec.Cmd
 	generation     uint64
+	// daemon is Config.Wake.
+	daemon string
 	// change modifies the options of each applier.
 	change []func(*nginx.Options)
 }
@@ -135,7 +137,7 @@ func ipv6(o *nginx.Options) { o.IPv6 = true }
 // config returns a config for the next generation.
 func (p *private) config(sites ...lbconfig.Site) lbconfig.Config {
 	p.generation++
-	return lbconfig.Config{Generation: p.generation, Listen: []string{p.public}, Status: p.status, Sites: sites}
+	return lbconfig.Config{Generation: p.generation, Listen: []string{p.public}, Status: p.status, Wake: p.daemon, Sites: sites}
 }
 
 // serve applies sites and expects no errors.

@@ -29,7 +29,7 @@ func (p *private) postInTwoPackets() string {
 	if err := conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		p.Fatal(err)
 	}
-	for _, packet := range []string{"POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 12\r\n\r\nfirst ", "second"} {
+	for _, packet := range []string{"POST /a%2Fb HTTP/1.1\r\nHost: a.test\r\nContent-Length: 12\r\n\r\nfirst ", "second"} {
 		if _, err := io.WriteString(conn, packet); err != nil {
 			p.Fatal(err)
 		}

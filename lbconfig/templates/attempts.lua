@@ -4,11 +4,12 @@
 -- A request whose client leaves gets no headers. nginx marks its attempt when it frees the request,
 -- and a timer finds the mark. A log phase would cost every request as much as the balancer does.
 local ffi = require "ffi"
-local get_request = require("resty.core.base").get_request
 local avoid = require "supervisord_avoid"
+local gauge = require "supervisord_gauge"
 local inflight = require "supervisord_inflight"
-local limit = require "supervisord_limit"
-local now = inflight.now
+local native = require "supervisord_native"
+local overload = require "supervisord_overload"
+local now = native.now
 local M = {}
 
 -- The seconds between two looks at the open attempts.
@@ -17,17 +18,12 @@ local SWEEP = 0.25
 -- time(2) serves as the cleanup handler, because it stores a number other than 0 at its only argument.
 ffi.cdef [[long supervisord_time(void *at) __asm__("time");]]
 local mark = ffi.cast("void *", ffi.C.supervisord_time)
-local uintptr = ffi.typeof("uintptr_t")
 
 -- open lists the attempts without a response, and by_request maps a request's address to its attempt.
 -- Closed attempts stay in the list behind count, for reuse.
 local open, count, by_request = {}, 0, {}
 -- due is the time of the next sweep, or 0. A flag would not do, because nginx drops timers if it lacks connections.
 local due = 0
-
-local function current_request()
-    return tonumber(ffi.cast(uintptr, get_request()))
-end
 
 local function is_abandoned(attempt)
     return attempt.freed[0] ~= 0
@@ -63,15 +59,14 @@ local function sweep(exiting)
         local attempt = open[n]
         local abandoned = is_abandoned(attempt)
         avoid.unanswered(attempt, abandoned)
+        if attempt.site.load.asked_at > 0 and gauge.is_due(attempt.site, now()) then
+            gauge.ask(attempt.site, now())
+        end
         if abandoned then
-            if attempt.has_slot then
-                limit.abandoned(attempt)
-            end
+            overload.abandoned(attempt, now())
             close(attempt)
-        elseif exiting or limit.is_long_poll(attempt) then
+        elseif exiting or (attempt.has_slot and overload.unanswered(attempt, now())) then
             free_slot(attempt)
-        else
-            limit.unanswered(attempt)
         end
     end
     due = 0
@@ -80,14 +75,15 @@ local function sweep(exiting)
     end
 end
 
--- begin records that the current request is sent to an instance. client and checks are from avoid.steer.
-function M.begin(site, instance, client, checks)
+-- begin records that the current request is sent to an instance. client and checks are from avoid.steer,
+-- and request is from queue.classify.
+function M.begin(site, instance, request, client, checks)
     local attempt = open[count + 1]
     if not attempt then
         attempt = { freed = ffi.new("int64_t[1]"), cleanup = ffi.new("supervisord_cleanup *[2]") }
         open[count + 1] = attempt
     end
-    local cleanup = inflight.on_free(mark, attempt.freed)
+    local cleanup = native.on_free(mark, attempt.freed)
     if cleanup == nil then
         return
     end
@@ -95,14 +91,19 @@ function M.begin(site, instance, client, checks)
     attempt.at = count
     attempt.freed[0] = 0
     attempt.cleanup[0] = cleanup
-    attempt.cleanup[1] = inflight.enter(instance.slots)
+    attempt.cleanup[1] = inflight.enter(request.cause and instance.grown_slots or instance.slots)
     attempt.has_slot = true
-    attempt.request = current_request()
+    attempt.request = native.request()
     attempt.site, attempt.instance = site, instance
     attempt.client, attempt.checks = client or false, checks or false
+    attempt.route, attempt.cause, attempt.has_passed = request.route, request.cause, request.has_passed
     attempt.began = now()
     attempt.late = false
-    limit.sent(attempt)
+    overload.sent(attempt)
+    -- A site whose requests cannot wait is never measured.
+    if gauge.is_due(site, attempt.began) and ngx.var.supervisord_queue ~= "" then
+        gauge.ask(site, attempt.began)
+    end
     by_request[attempt.request] = attempt
     if now() > due + 1 and ngx.timer.at(SWEEP, sweep) then
         due = now() + SWEEP
@@ -110,15 +111,21 @@ function M.begin(site, instance, client, checks)
 end
 
 local function current()
-    local attempt = by_request[current_request()]
+    local attempt = by_request[native.request()]
     -- nginx reuses the address of a freed request.
     return attempt and not is_abandoned(attempt) and attempt
 end
 
 local function finish(attempt, status)
+    local q = attempt.site.load
+    q.responses, q.errors = q.responses + 1, q.errors + (status >= 500 and 1 or 0)
     avoid.answered(attempt, status)
-    if attempt.has_slot then
-        limit.answered(attempt, status)
+    if status == ngx.HTTP_GATEWAY_TIMEOUT then
+        overload.abandoned(attempt, now())
+    else
+        -- Matching the path is too slow to do it always.
+        local may_bypass = status >= 500 or (not overload.is_calm(q) and ngx.var.supervisord_asset == "1")
+        overload.answered(attempt, now(), may_bypass)
     end
     close(attempt)
 end

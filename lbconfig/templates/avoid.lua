@@ -4,10 +4,15 @@
 -- much likelier it is on a broken instance than on the siblings, and a good one subtracts 1. So four
 -- failures suffice if the siblings have none, and no number suffices if the siblings fail too.
 --
+-- Good requests would hide an instance that fails only now and then, so a second test looks at where a site's
+-- errors occur. An instance is flaky if it has nearly all of them, although it gets only its share of the requests.
+--
+-- supervisor/internal/ingress/avoid has the same tests for an nginx without Lua, and TestRulesAgree compares them.
+--
 -- Workers update the records without a lock. A lost update delays a decision by one request.
 local ffi = require "ffi"
 local inflight = require "supervisord_inflight"
-local now = inflight.now
+local now = require("supervisord_native").now
 local M = {}
 
 -- The scores at which an instance is avoided.
@@ -15,6 +20,10 @@ local LIMIT, TRIAL_LIMIT = 15, 11
 -- The fractions of bad requests that are assumed of a broken instance, and at least of a good one.
 local BROKEN, USUAL = 0.5, 0.01
 local NEARLY_ALL = 0.9
+-- The score at which an instance is flaky, and the fraction of errors below which it is not.
+local FLAKY_LIMIT, RARE = 12, 0.03
+-- The worth of a good response of a flaky instance, whose errors are far apart.
+local FLAKY_WORTH = 0.25
 -- A request is late after LATE_FACTOR times the siblings' latency plus LATE_EXCESS seconds.
 local LATE_FACTOR, LATE_EXCESS = 5, 0.5
 -- The seconds after which a late request counts as hanging.
@@ -49,14 +58,18 @@ typedef struct {
     double bad_at, struck_at, lasted, tests, hurt, symptom;
     double usual;          /* the siblings' latency before the avoidance */
     double clients[3];     /* the last bound clients with a bad request */
-    bool avoided;
+    double responses, errors;
+    /* The errors since the instance last had only rare ones, and the counters before the first of them. */
+    struct { double credit, errors, from, site_from, others_errors_from, clients[3]; } flaky;
+    bool avoided, is_flaky;
 } supervisord_health;
 ]]
 local SIZE = ffi.sizeof("supervisord_health")
+local uintptr = ffi.typeof("uintptr_t")
 local records
 
 function M.start()
-    records = ffi.cast("supervisord_health *", inflight.map("health 1", SIZE))
+    records = ffi.cast("supervisord_health *", inflight.map("health 2", SIZE))
 end
 
 -- record returns the record of an instance's published address.
@@ -70,7 +83,7 @@ function M.forget(address)
 end
 
 local function acquit(h)
-    h.avoided = false
+    h.avoided, h.is_flaky = false, false
     h.score, h.since, h.lasted, h.tests, h.hurt = 0, 0, 0, 0, 0
     h.clients[0], h.clients[1], h.clients[2] = 0, 0, 0
 end
@@ -162,9 +175,25 @@ local function usual_latency(site, s)
     return s.usual
 end
 
+local function id_of(s)
+    return tonumber(ffi.cast(uintptr, s.health))
+end
+
+-- learn_route records the latency of a route's latest response, and of the latest from another instance than that.
+local function learn_route(attempt)
+    local route, instance = attempt.route, id_of(attempt.instance)
+    route.took_elsewhere = route.answered_by == instance and route.took_elsewhere or route.took
+    route.answered_by, route.took = instance, now() - attempt.began
+end
+
+-- is_late compares an attempt with the siblings' requests in general, and with their latest on its route.
 local function is_late(attempt)
-    local excess = now() - attempt.began - LATE_EXCESS
-    return excess > 0 and excess > LATE_FACTOR * usual_latency(attempt.site, attempt.instance)
+    local excess, route = now() - attempt.began - LATE_EXCESS, attempt.route
+    if excess <= 0 then
+        return false
+    end
+    local on_sibling = route.answered_by == id_of(attempt.instance) and route.took_elsewhere or route.took
+    return excess > LATE_FACTOR * math.max(on_sibling, usual_latency(attempt.site, attempt.instance))
 end
 
 -- current_route returns a hash of the request's method and path, without the segments that have digits.
@@ -179,6 +208,10 @@ end
 
 local function has_failed_for(h, client)
     return client and (client == h.clients[0] or client == h.clients[1] or client == h.clients[2])
+end
+
+local function add_client(h, client)
+    h.clients[0], h.clients[1], h.clients[2] = client or 0, h.clients[0], h.clients[1]
 end
 
 local function schedule_test(h)
@@ -209,7 +242,7 @@ local function strike(attempt, symptom)
     if weight <= 0 then
         return
     end
-    h.clients[0], h.clients[1], h.clients[2] = attempt.client or 0, h.clients[0], h.clients[1]
+    add_client(h, attempt.client)
     -- Whether a late request is slow or hangs shows only later.
     if symptom ~= SLOW or h.symptom ~= HANGS or h.hurt == 0 then
         h.symptom = symptom
@@ -240,13 +273,53 @@ local function count_good(f)
     f.now = f.now * (3 / 4) + 1e-12
 end
 
+-- is_long reports whether an attempt's route has been late on another instance too, and quick on none since.
+local function is_long(attempt)
+    local route, instance = attempt.route, id_of(attempt.instance)
+    route.is_long = route.is_long or (route.late_on ~= 0 and route.late_on ~= instance)
+    route.late_on = instance
+    return route.is_long
+end
+
 local function on_late(attempt)
     local h = attempt.instance.health
     attempt.late = true
     count_bad(h, h.late)
     -- If a later request was quick, this one is a report or a long poll.
-    if h.good_began < attempt.began then
+    if not is_long(attempt) and h.good_began < attempt.began then
         strike(attempt, SLOW)
+    end
+end
+
+-- flaky_score adds an error to an instance's series, and returns the logarithm of how much likelier the series
+-- is if the instance has nearly all errors than if it has its share of them.
+local function flaky_score(site, h)
+    local f, q = h.flaky, site.load
+    if f.credit <= 0 then
+        f.credit, f.errors, f.from, f.site_from = 0, 0, h.responses - 1, q.responses - 1
+        f.others_errors_from = q.errors - h.errors
+    end
+    f.credit, f.errors = math.min(FLAKY_LIMIT, f.credit + 1), f.errors + 1
+    local share, others_errors = (h.responses - f.from) / (q.responses - f.site_from), q.errors - h.errors - f.others_errors_from
+    local against = others_errors > 0 and others_errors * math.log((1 - NEARLY_ALL) / math.max(1 - share, 1 - NEARLY_ALL)) or 0
+    local score = f.errors * math.log(NEARLY_ALL / share) + against
+    if score < 0 and others_errors > 0 then
+        f.credit = 0
+    end
+    return score
+end
+
+local function check_flaky(attempt)
+    local site, s = attempt.site, attempt.instance
+    local h = s.health
+    if has_failed_for(h.flaky, attempt.client) then
+        return
+    end
+    add_client(h.flaky, attempt.client)
+    if flaky_score(site, h) >= FLAKY_LIMIT and h.since == 0 and #siblings(site, s, in_service) > 0 then
+        h.is_flaky, h.symptom, h.score = true, ERRORS, limit_of(s)
+        h.hurt, h.struck_at, h.flaky.credit = h.flaky.errors, now(), 0
+        take_out(site, s)
     end
 end
 
@@ -258,6 +331,7 @@ local function on_error(attempt)
         return acquit(attempt.checks.health)
     end
     strike(attempt, ERRORS)
+    check_flaky(attempt)
     if h.score > 0 and not attempt.client then
         h.route, h.sender = current_route(), M.current_client()
     end
@@ -266,6 +340,7 @@ end
 local function on_good(attempt)
     local h = attempt.instance.health
     count_good(h.late)
+    attempt.route.late_on, attempt.route.is_long = 0, false
     -- A broken application may still serve files. Matching the path is too slow to do it always.
     local in_doubt = h.score > 0 or h.late.lately > USUAL or h.proof < PROVEN
     local worth = in_doubt and is_asset() and 0.1 or 1
@@ -275,7 +350,7 @@ local function on_good(attempt)
     end
     if h.score > 0 and attempt.began > h.since then
         -- The score stays high, so the next bad request takes the instance out again.
-        h.avoided, h.score = false, h.score - worth
+        h.avoided, h.score = false, h.score - (h.is_flaky and FLAKY_WORTH * worth or worth)
         if h.score <= 0 then
             acquit(h)
         end
@@ -291,6 +366,8 @@ end
 -- answered judges the response to an attempt. nginx's own 502 and 504 count as responses.
 function M.answered(attempt, status)
     local h = attempt.instance.health
+    h.responses = h.responses + 1
+    h.errors = h.errors + (status >= 500 and 1 or 0)
     if not attempt.site.avoids then
         return
     elseif status >= 500 then
@@ -302,7 +379,9 @@ function M.answered(attempt, status)
         return
     end
     count_good(h.failed)
+    h.flaky.credit = math.max(0, h.flaky.credit - RARE)
     learn_latency(h, now() - attempt.began)
+    learn_route(attempt)
     if not attempt.late and not is_late(attempt) then
         return on_good(attempt)
     elseif not attempt.late then
@@ -323,6 +402,11 @@ function M.unanswered(attempt, abandoned)
     end
     local h = attempt.instance.health
     local hopeless = abandoned or now() - attempt.began > HANGS_AFTER
+    -- The last instance in service has no sibling to be later than, but its hanging requests acquit the others.
+    if hopeless and not attempt.late and h.good_began < attempt.began and usual_latency(attempt.site, attempt.instance) == math.huge then
+        attempt.late = true
+        count_bad(h, h.late)
+    end
     if attempt.late and hopeless and h.symptom == SLOW and h.good_began < attempt.began then
         h.symptom = HANGS
     end
@@ -393,8 +477,9 @@ local function instead_of(site, s, client)
         return s
     end
     -- If nginx cannot hold the excess, losing it is better than a queue in which every request times out.
+    -- A flaky instance even serves most of it.
     local overloaded = inflight.count(other.counter) >= QUEUE and other.health.latency > 2 * h.usual + LATE_EXCESS
-    return overloaded and ngx.var.supervisord_queue == "" and s or other
+    return overloaded and (h.is_flaky or ngx.var.supervisord_queue == "") and s or other
 end
 
 -- current_client returns a hash of the client's address. An IPv6 /64 network counts as one client.
@@ -419,7 +504,7 @@ end
 function M.steer(site, s, client)
     local h = s.health
     if h.route ~= 0 then
-        if h.score == 0 then
+        if h.score == 0 and h.flaky.credit == 0 then
             h.route = 0
         elseif repeats_failure(h) then
             local other = lowest(siblings(site, s, is_free), bad_lately)

@@ -6,8 +6,10 @@ local balancer = require "ngx.balancer"
 local ffi = require "ffi"
 local attempts = require "supervisord_attempts"
 local avoid = require "supervisord_avoid"
+local gauge = require "supervisord_gauge"
 local inflight = require "supervisord_inflight"
-local limits = require "supervisord_limit"
+local native = require "supervisord_native"
+local overload = require "supervisord_overload"
 local queue = require "supervisord_queue"
 local sleep = require "supervisord_sleep"
 local shared = ngx.shared.supervisord_instances
@@ -154,7 +156,7 @@ local function attach(all)
             for _, s in ipairs(of.servers) do
                 counters[s.address] = counters[s.address] or inflight.counter(s.address)
                 s.peer, s.counter = routes[s.address] or s, counters[s.address]
-                s.slots = inflight.slots(s.counter)
+                s.slots, s.grown_slots = inflight.slots(s.counter), inflight.grown_slots(s.counter)
             end
         end
     end
@@ -202,7 +204,8 @@ local function attach_queues(all)
             callers[s.host:gsub("[%[%]]", "")] = not s.host:find("^127%.") and s.host ~= "[::1]"
         end
         if site.members then
-            site.load, site.callers = limits.record(name), callers
+            site.name, site.seed = name, ngx.crc32_long(name)
+            site.load, site.callers = overload.record(name), callers
             site.held = inflight.counter("site " .. name)
         end
     end
@@ -440,10 +443,10 @@ local function running(site, s)
     return s
 end
 
-local function send(site, instance, client, checks)
+local function send(site, instance, request, client, checks)
     exited(instance)
     if site.observed then
-        attempts.begin(site, instance, client, checks)
+        attempts.begin(site, instance, request, client, checks)
     end
     if site.tokens then
         ngx.var.supervisord_instance = site.tokens[instance.address] or ""
@@ -538,22 +541,22 @@ function M.pick(name, method, key, cookie)
     -- A retry does not advance the rotation, which would skew the shares.
     local s = asset and balancer.get_last_failure() and for_asset(site, nil)
     if s then
-        return send(site, s, client)
+        return send(site, s, queue.classify(site, true), client)
     end
-    local checks
+    local request, checks = queue.classify(site), nil
     s = running(site, choose[method](site, key, cookie))
     if site.avoids then
         s, checks = avoid.steer(site, s, client)
     end
-    if site.load.limit > 0 then
-        local admitted = queue.admit(site, s)
+    if overload.is_limited(site.load) then
+        local admitted = queue.admit(site, s, request)
         if not admitted then
             return ngx.exit(ngx.DECLINED)
         elseif admitted ~= s then
             s, checks = running(site, admitted), nil
         end
     end
-    return send(site, asset and for_asset(site, s) or s, client, checks)
+    return send(site, asset and for_asset(site, s) or s, request, client, checks)
 end
 
 -- call is pick for gRPC, whose requests nginx retries itself.
@@ -594,7 +597,7 @@ function M.again(name)
     if not chosen then
         return ngx.exit(ngx.DECLINED)
     end
-    return send(site, chosen, client_of(site))
+    return send(site, chosen, queue.classify(site, true), client_of(site))
 end
 
 -- done is called by the sites that versions before 0.16 wrote.
@@ -604,9 +607,12 @@ function M.done() end
 -- is kept.
 function M.start(path, daemon)
     file = path
+    -- A request's path through the modules is longer than LuaJIT compiles by default.
+    jit.opt.start("maxrecord=16000", "maxsnap=2000", "maxirconst=2000")
     inflight.start()
     avoid.start()
-    limits.start()
+    overload.start()
+    gauge.start(daemon)
     queue.start(find)
     sleep.start(find, daemon)
     if shared:get("version") then
@@ -637,6 +643,10 @@ end
 -- answer handles the daemon's requests. A POST makes nginx reread the file. It
 -- returns the checksum of the active list.
 function M.answer()
+    if native.unsupported then
+        ngx.status = ngx.HTTP_METHOD_NOT_IMPLEMENTED
+        return ngx.say(native.unsupported)
+    end
     if ngx.req.get_method() == "POST" then
         local _, err = load()
         if err then

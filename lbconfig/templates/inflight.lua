@@ -4,7 +4,7 @@
 -- calling sem_trywait when it frees the request. That needs no log phase and no lock, which would
 -- cost as much as the rest of the balancer.
 local ffi = require "ffi"
-local get_request = require("resty.core.base").get_request
+local native = require "supervisord_native"
 local shared = ngx.shared.supervisord_instances
 local C = ffi.C
 local M = {}
@@ -12,43 +12,31 @@ local M = {}
 -- An instance's two counters fill a cache line. No C library uses more than half of that for a semaphore.
 -- Only pages in use take memory.
 local COUNTERS, SIZE = 65536, 64
-local READ_WRITE, SHARED_ANONYMOUS = 0x3, 0x21
 
--- supervisord_cleanup has the leading fields of ngx_http_cleanup_t.
 ffi.cdef [[
-typedef struct { void *handler, *data; } supervisord_cleanup;
-supervisord_cleanup *supervisord_cleanup_add(void *request, size_t size) __asm__("ngx_http_cleanup_add");
-intptr_t supervisord_mmap(void *at, size_t size, int access, int flags, int file, long offset) __asm__("mmap");
 int supervisord_sem_init(void *counter, int shared, unsigned value) __asm__("sem_init");
 int supervisord_sem_post(void *counter) __asm__("sem_post");
 int supervisord_sem_trywait(void *counter) __asm__("sem_trywait");
 int supervisord_sem_getvalue(void *counter, int *value) __asm__("sem_getvalue");
-extern volatile uintptr_t supervisord_msec __asm__("ngx_current_msec");
 ]]
 
-local add_cleanup, decrement = C.supervisord_cleanup_add, ffi.cast("void *", C.supervisord_sem_trywait)
+local decrement = ffi.cast("void *", C.supervisord_sem_trywait)
 local value = ffi.new("int[1]")
-local memory
-
--- now returns the seconds of a monotonic clock that all workers share.
-function M.now()
-    return tonumber(C.supervisord_msec) / 1000
-end
+local memory, grown_memory
 
 -- map returns shared memory with size bytes for each instance. It must run in nginx's master process,
 -- which keeps the memory across reloads.
 function M.map(name, size)
     local address = shared:get(name)
     if not address then
-        address = tonumber(C.supervisord_mmap(nil, COUNTERS * size, READ_WRITE, SHARED_ANONYMOUS, -1, 0))
-        assert(address ~= -1, "cannot map memory for " .. name)
+        address = assert(native.map(COUNTERS * size), "cannot map memory for " .. name)
         assert(shared:safe_set(name, address))
     end
     return ffi.cast("char *", ffi.cast("uintptr_t", address))
 end
 
 function M.start()
-    memory = M.map("counters", SIZE)
+    memory, grown_memory = M.map("counters", SIZE), M.map("grown counters", SIZE)
 end
 
 local function nth(n)
@@ -60,6 +48,11 @@ function M.slots(counter)
     return counter + SIZE / 2
 end
 
+-- grown_slots returns its third counter, which has those requests of the groups that have grown.
+function M.grown_slots(counter)
+    return grown_memory + (counter - memory)
+end
+
 -- index returns the position of an instance's published address in shared memory.
 function M.index(address)
     local key = "counter " .. address
@@ -67,6 +60,7 @@ function M.index(address)
         local n = shared:incr("last counter", 1, 0)
         C.supervisord_sem_init(nth(n), 1, 0)
         C.supervisord_sem_init(M.slots(nth(n)), 1, 0)
+        C.supervisord_sem_init(M.grown_slots(nth(n)), 1, 0)
         shared:add(key, n) -- fails if another worker was faster
     end
     return (shared:get(key) or 0) % COUNTERS
@@ -76,18 +70,9 @@ function M.counter(address)
     return nth(M.index(address))
 end
 
--- on_free makes nginx call a C function when it frees the current request. The result is NULL if memory is short.
-function M.on_free(handler, data)
-    local cleanup = add_cleanup(get_request(), 0)
-    if cleanup ~= nil then
-        cleanup.handler, cleanup.data = handler, data
-    end
-    return cleanup
-end
-
 -- enter counts the current request until it ends. The result is for leave.
 function M.enter(counter)
-    local cleanup = M.on_free(decrement, counter)
+    local cleanup = native.on_free(decrement, counter)
     if cleanup ~= nil then
         C.supervisord_sem_post(counter)
     end
@@ -110,7 +95,9 @@ end
 -- reset sets all counts to 0. Requests that end later cannot make a count negative.
 function M.reset()
     for n = 1, math.min(shared:get("last counter") or 0, COUNTERS) do
-        while C.supervisord_sem_trywait(nth(n)) == 0 or C.supervisord_sem_trywait(M.slots(nth(n))) == 0 do
+        for _, counter in ipairs({ nth(n), M.slots(nth(n)), M.grown_slots(nth(n)) }) do
+            while C.supervisord_sem_trywait(counter) == 0 do
+            end
         end
     end
 end

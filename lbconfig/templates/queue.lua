@@ -1,56 +1,92 @@
--- Holds the requests that exceed an overloaded site's limit, until an instance has a free slot.
+-- Holds the requests that exceed the limits of overload.lua, until an instance has a free slot.
 --
--- The oldest request goes first as long as clients wait for their turn. Once they give up, the newest
--- goes first, because each request would otherwise be served just as its client leaves.
+-- The oldest request goes first, as it would in the instance. There are two exceptions:
+--   - While a group that has grown keeps sending requests, the other groups go first.
+--   - Once most of the longest-waiting clients give up, the newest request goes first, because each request
+--     would otherwise be served just as its client leaves.
 --
 -- Each worker has its own lines. Workers cannot signal each other, so each polls for free slots.
+local ffi = require "ffi"
 local semaphore = require "ngx.semaphore"
 local avoid = require "supervisord_avoid"
-local hangup = require "supervisord_hangup"
+local evidence = require "supervisord_evidence"
+local groups = require "supervisord_groups"
 local inflight = require "supervisord_inflight"
-local limit = require "supervisord_limit"
-local now = inflight.now
+local native = require "supervisord_native"
+local overload = require "supervisord_overload"
+local now = native.now
 local M = {}
 
 -- The limits of a worker's held requests. They leave a quarter of its default connections to other uses.
 local PER_SITE, PER_WORKER = 2048, 3072
 -- The seconds between two looks for free slots.
 local POLL = 0.005
--- The number of clients that must give up before the newest request goes first.
-local IMPATIENT = 3
 -- The seconds by which the order among workers may be off, and for which a worker's claim lasts.
 local SLACK, CLAIM = 0.1, 0.05
+-- The seconds without a request of a group that has grown after which its burst is over.
+local BURST_OVER = 1
+-- The seconds for which the report names a group after its latest request was held.
+local NAMED = 10
 -- The size of a request body that counts as an upload.
 local UPLOAD = 1024 * 1024
 -- The seconds after which a held request checks that its worker polls and that its client still waits.
 local RECHECK = 1
 
--- $supervisord_queue is "open" in a location whose requests may be held. It becomes "held ADDRESS",
+-- $supervisord_queue is "open" in a location whose requests may be held. It becomes "held LIST ADDRESS",
 -- with the address of a bound client's instance, and then "released", "expired" or "unready".
 
 -- find returns a service's entry in the latest list.
 local find
--- lines maps a service to a circular list of this worker's held requests. The list's head is no request.
+-- lines maps a service to this worker's held requests. They are in two circular lists: "grown" for the groups
+-- that have grown, and "others". A list's head is no request.
 local lines, held, polling = {}, 0, false
 -- scheduled_at is the time of the latest attempt to start polling, unless that attempt has succeeded.
 local scheduled_at
+-- request describes the current request to attempts.begin. It is reused.
+local request = {}
 
 function M.start(lookup)
     find = lookup
 end
 
+-- classify returns the description of the current request, which is valid until the next call. It counts the
+-- request unless that has been done.
+function M.classify(site, is_retry)
+    local q, var = site.load, ngx.var
+    local route_key = groups.route_key(site.seed, ngx.req.get_method(), var.request_uri)
+    local route, client = groups.lookup(route_key, groups.client_key(site.seed, avoid.current_client()), now())
+    local was_held = now() - q.held_at < RECHECK and var.supervisord_queue == "released"
+    if is_retry or was_held then
+        request.cause = groups.cause(q.traffic, route, client)
+    else
+        request.cause = overload.arrived(q, now(), route, client)
+    end
+    request.route, request.has_passed = route, was_held
+    return request
+end
+
 local function newest_first(site)
-    return site.load.gave_up >= IMPATIENT
+    return evidence.is_losing(site.load.evidence)
+end
+
+local function others_first(site)
+    local q = site.load
+    return now() - q.grown_at < BURST_OVER or (newest_first(site) and overload.has_grown_group(q, now()))
 end
 
 local function takes_excess(s)
     return avoid.is_free(s) and not s.canary
 end
 
-local function emptiest(site, s)
-    local least = inflight.count(s.slots)
+-- occupied returns the slots of an instance that count for a request. One that goes first ignores the groups that have grown.
+local function occupied(s, goes_first)
+    return goes_first and inflight.count(s.slots) or overload.depth(s)
+end
+
+local function emptiest(site, s, goes_first)
+    local least = occupied(s, goes_first)
     for _, other in ipairs(site.members) do
-        local depth = inflight.count(other.slots)
+        local depth = occupied(other, goes_first)
         if depth < least and takes_excess(other) then
             s, least = other, depth
         end
@@ -68,40 +104,65 @@ local function is_exempt(site)
     return stream or upload or repeated or ngx.is_subrequest or site.callers[var.remote_addr]
 end
 
--- admit returns the instance for a request for which the balancer has chosen s, or nil if the request must wait.
-function M.admit(site, s)
-    local most, state = limit.current(site), ngx.var.supervisord_queue
-    if not most or state == "" or s.health.avoided then
+-- name_cause stores the group of a held request for the report.
+local function name_cause(q, cause)
+    local name = cause == "client" and ngx.var.remote_addr or ngx.req.get_method() .. " " .. ngx.var.request_uri:match("^[^?]*")
+    q.cause_at = now()
+    ffi.copy(q.cause, (cause .. " " .. name):sub(1, ffi.sizeof(q.cause) - 1))
+end
+
+-- admit returns the instance for a classified request for which the balancer has chosen s, or nil if the request must wait.
+function M.admit(site, s, classified)
+    local most, most_grown = overload.limits(site, now())
+    local state, cause = ngx.var.supervisord_queue, classified.cause
+    local goes_first = not cause and (most == math.huge or others_first(site))
+    classified.has_passed = goes_first or newest_first(site)
+    if state == "" or s.health.avoided then
         return s
     end
-    if not site.binds and inflight.count(s.slots) >= most then
-        s = emptiest(site, s)
+    if not site.binds and occupied(s, goes_first) >= most then
+        s = emptiest(site, s, goes_first)
     end
-    local has_turn = site.binds or newest_first(site) or inflight.count(site.held) == 0
-    if (has_turn and inflight.count(s.slots) < most) or state ~= "open" or is_exempt(site) then
+    local has_turn = site.binds or classified.has_passed or inflight.count(site.held) == 0
+    local has_slot = occupied(s, goes_first) < most and not (cause and overload.level(site, now()) >= most_grown)
+    if (has_turn and has_slot) or state ~= "open" or is_exempt(site) then
         return s
     end
-    ngx.var.supervisord_queue = "held " .. (site.binds and s.address or "")
+    if cause then
+        name_cause(site.load, cause)
+    end
+    ngx.var.supervisord_queue = (cause and "held grown " or "held others ") .. (site.binds and s.address or "")
+end
+
+-- first returns the entry of two lists that is next in a direction, or nil if both are at their heads.
+local function first(direction, one, other)
+    if not one.began or not other.began then
+        return one.began and one or other.began and other or nil
+    end
+    return (one.began <= other.began) == (direction == "newer") and one or other
+end
+
+local function oldest(line)
+    return first("newer", line.grown.newer, line.others.newer)
 end
 
 local function leave(entry, outcome)
     if entry.outcome then
         return
     end
-    if outcome == "released" and hangup.is_closed(entry.socket) then
+    if outcome == "released" and native.is_closed(entry.socket) then
         outcome = "abandoned"
+    end
+    if outcome ~= "released" then
+        entry.load.shed = entry.load.shed + 1
+        if entry.began <= oldest(entry.line).began + SLACK then
+            evidence.ended(entry.load.evidence, true)
+        end
     end
     entry.outcome = outcome
     entry.older.newer, entry.newer.older = entry.newer, entry.older
     entry.line.length = entry.line.length - 1
     held = held - 1
-    if outcome ~= "released" then
-        local q = entry.load
-        q.shed = q.shed + 1
-        if outcome == "expired" or now() - entry.began > limit.goal(q) then
-            q.gave_up = q.gave_up + 1
-        end
-    end
     entry.wakeup:post(1)
 end
 
@@ -116,10 +177,10 @@ local function claims_turn(site, entry)
 end
 
 -- free_slots returns the free slots by address, and the number of those that any request can take.
-local function free_slots(site, most)
+local function free_slots(site, most, goes_first)
     local free, shared, all = {}, nil, 0
     for _, s in ipairs(site.members) do
-        local n = math.max(0, most - inflight.count(s.slots))
+        local n = math.max(0, most - occupied(s, goes_first))
         free[s.address], all = n, all + n
         if takes_excess(s) then
             shared = (shared or 0) + n
@@ -128,37 +189,58 @@ local function free_slots(site, most)
     return free, shared or all
 end
 
-local function dispatch(name, line)
-    local site = find(name)
-    if site then
-        site.load.held_at, site.load.wait = now(), now() - line.newer.began
-    end
-    local most = site and #site.servers > 0 and limit.current(site)
-    if not most then
-        -- After a second attempt without an address, nginx would respond with 502 instead of 503.
-        local may_serve = site and (#site.servers > 0 or site.sleep)
-        while line.length > 0 do
-            leave(line.newer, may_serve and "released" or "unready")
-        end
-        return
-    end
-    local free, total = free_slots(site, most)
+-- A list without requests.
+local NO_LIST = {}
+NO_LIST.older, NO_LIST.newer = NO_LIST, NO_LIST
+
+-- release lets the requests of two lists take the slots up to most. Only grown_room of the first list may go.
+local function release(site, most, grown_list, grown_room, others_list)
+    local goes_first = grown_list == NO_LIST
+    local free, total = free_slots(site, most, goes_first)
     local direction = newest_first(site) and "older" or "newer"
-    local entry = line[direction]
-    while entry ~= line do
-        local own = free[entry.address]
-        if own then
-            if own > 0 then
-                free[entry.address] = own - 1
-                leave(entry, "released")
-            end
-        elseif claims_turn(site, entry) and total > 0 then
+    local grown, other = grown_list[direction], others_list[direction]
+    while true do
+        local entry = first(direction, grown_room > 0 and grown or NO_LIST, other)
+        local own = entry and free[entry.address]
+        if not entry or not (own or ((goes_first or claims_turn(site, entry)) and total > 0)) then
+            return
+        elseif not own then
             total = total - 1
             leave(entry, "released")
-        else
-            return
+        elseif own > 0 then
+            free[entry.address] = own - 1
+            leave(entry, "released")
         end
-        entry = entry[direction]
+        if entry == other then
+            other = other[direction]
+        else
+            grown, grown_room = grown[direction], grown_room - (entry.outcome and 1 or 0)
+        end
+    end
+end
+
+local function release_all(line, outcome)
+    while line.length > 0 do
+        leave(oldest(line), outcome)
+    end
+end
+
+local function dispatch(name, line)
+    local site = find(name)
+    if not site or #site.servers == 0 then
+        -- After a second attempt without an address, nginx would respond with 502 instead of 503.
+        return release_all(line, site and site.sleep and "released" or "unready")
+    end
+    local q = site.load
+    q.held_at, q.wait = now(), now() - oldest(line).began
+    q.grown_held_at = line.grown.newer.began and now() or q.grown_held_at
+    local most, most_grown = overload.limits(site, now())
+    if not overload.is_limited(q) then
+        release_all(line, "released")
+    elseif line.others.newer.began and others_first(site) then
+        release(site, most, NO_LIST, 0, line.others)
+    else
+        release(site, most, line.grown, most_grown - overload.level(site, now()), line.others)
     end
 end
 
@@ -199,31 +281,37 @@ local function longest_line()
     return longest
 end
 
-local function join(name, site, address)
-    local line = lines[name]
-    if not line then
-        line = { length = 0 }
-        line.older, line.newer, lines[name] = line, line, line
-    end
+local function new_list()
+    local head = {}
+    head.older, head.newer = head, head
+    return head
+end
+
+local function join(name, site, list, address)
+    local line = lines[name] or { length = 0, grown = new_list(), others = new_list() }
+    lines[name] = line
     if line.length >= PER_SITE or held >= PER_WORKER then
-        leave(longest_line().newer, "expired")
+        -- A group that has grown must not push the others out.
+        local longest = longest_line()
+        leave(longest.grown.newer.began and longest.grown.newer or longest.others.newer, "expired")
     end
     local entry = { line = line, load = site.load, address = address, began = now(), wakeup = semaphore.new() }
-    entry.socket = hangup.socket()
-    entry.older, entry.newer = line.older, line
-    entry.older.newer, line.older = entry, entry
+    local head = line[list]
+    entry.socket = native.socket()
+    entry.older, entry.newer = head.older, head
+    entry.older.newer, head.older = entry, entry
     line.length = line.length + 1
     held = held + 1
     return entry
 end
 
 -- wait holds the current request for up to timeout seconds, and returns the new value of $supervisord_queue.
-local function wait(name, address, timeout)
+local function wait(name, list, address, timeout)
     local site = find(name)
     if not site then
         return "unready"
     end
-    local entry, counted = join(name, site, address), inflight.enter(site.held)
+    local entry, counted = join(name, site, list, address), inflight.enter(site.held)
     ngx.on_abort(function()
         leave(entry, "abandoned")
         ngx.exit(499)
@@ -232,7 +320,7 @@ local function wait(name, address, timeout)
         start_polling()
         entry.wakeup:wait(math.min(timeout, RECHECK))
         timeout = timeout - RECHECK
-        if not entry.outcome and hangup.is_closed(entry.socket) then
+        if not entry.outcome and native.is_closed(entry.socket) then
             leave(entry, "abandoned")
         end
     end
@@ -244,9 +332,9 @@ end
 -- hold handles nginx's own 502. It returns only if the request is not one that admit has turned away.
 -- The suffix is that of the site's named locations.
 function M.hold(name, suffix, timeout)
-    local address = ngx.var.supervisord_queue:match("^held (.*)$")
-    if address then
-        local outcome = wait(name, address, timeout)
+    local list, address = ngx.var.supervisord_queue:match("^held (%l+) (.*)$")
+    if list then
+        local outcome = wait(name, list, address, timeout)
         if outcome == "abandoned" then
             return ngx.exit(499)
         end
@@ -258,7 +346,9 @@ end
 -- report returns the state of a site's queue, as JSON.
 function M.report(site)
     local q, count = site.load, inflight.count(site.held)
-    return string.format('{"held":%d,"seconds":%.3f,"served":%d,"shed":%d}', count, count > 0 and q.wait or 0, q.responses, q.shed)
+    local cause = now() - q.cause_at < NAMED and ffi.string(q.cause):gsub('[%c"\\\127-\255]', "?") or ""
+    return string.format('{"held":%d,"seconds":%.3f,"served":%d,"shed":%d,"cause":"%s"}',
+        count, count > 0 and q.wait or 0, q.responses, q.shed, cause)
 end
 
 return M

@@ -4,8 +4,8 @@
 -- Most requests are held only after the balancer has found no instance. That is free while the
 -- site is awake, and covers an upload during which the site fell asleep.
 local instances, shared = ngx.shared.supervisord_instances, ngx.shared.supervisord_sleep
-local hangup = require "supervisord_hangup"
 local inflight = require "supervisord_inflight"
+local native = require "supervisord_native"
 local M = {}
 
 -- The limits of held requests, which leave most of nginx's connections to the other sites.
@@ -212,7 +212,7 @@ local function wait(site, watched)
             counts = false
             -- Workers cannot signal each other. Polling slows down as the wait and the queue grow.
             ngx.sleep(math.min(0.1, 0.004 + (ngx.now() - began) / 100 + position / 10000))
-            if watched and hangup.is_closed(hangup.socket()) then
+            if watched and native.is_closed(native.socket()) then
                 return abandon()
             end
             site = find(sleep.name)

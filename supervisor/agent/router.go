@@ -119,9 +119,7 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 	if site, ok := c.Spec.StatusSite(r.Pages); ok {
 		sites.Sites = append(sites.Sites, site)
 	}
-	if slices.ContainsFunc(sites.Sites, func(s lbconfig.Site) bool { return s.Sleep.Timeout > 0 }) {
-		sites.Wake = r.Pages
-	}
+	sites.Wake = r.Pages
 	cfg := r.certified(ctx, c, r.reach.reachable(sites))
 	if r.Detours != nil {
 		cfg = r.Detours.Adjust(cfg)

@@ -37,8 +37,9 @@ type Services struct {
 	Checks     Checks
 	Migrations Migrations
 	Owners     Owners
-	// Registry may be nil.
+	// Registry and Gauge may be nil.
 	Registry Registry
+	Gauge    Gauge
 }
 
 // Log is the Raft log.

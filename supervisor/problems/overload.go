@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -21,6 +22,10 @@ type Overload struct {
 	// beyond those that reach an instance. It is negative while the queue shrinks.
 	Served float64 `json:"served"`
 	Excess float64 `json:"excess"`
+	// Route or Client is set if only that traffic waits, because it would crowd out the other requests.
+	// The route has no secrets.
+	Route  string `json:"route,omitempty"`
+	Client string `json:"client,omitempty"`
 }
 
 // Add adds the requests of another host.
@@ -29,6 +34,8 @@ func (o *Overload) Add(other Overload) {
 	o.WaitSeconds = max(o.WaitSeconds, other.WaitSeconds)
 	o.Served += other.Served
 	o.Excess += other.Excess
+	o.Route = cmp.Or(o.Route, other.Route)
+	o.Client = cmp.Or(o.Client, other.Client)
 }
 
 func overloaded(v View, name string) []Problem {
@@ -41,6 +48,14 @@ func overloaded(v View, name string) []Problem {
 	}
 	summary := fmt.Sprintf("%s is overloaded and nginx holds %d of its requests", name, o.Held)
 	limit, hint := overloadLimit(v, name)
+	by := "route"
+	switch {
+	case o.Client != "":
+		summary += ", mainly those from " + o.Client
+		hint, by = "slow that client down with x-ingress.rate_limit, or "+hint, "client"
+	case o.Route != "":
+		summary += ", mainly those for " + o.Route
+	}
 	if working := v.Cluster.Working(name); o.Served > 0 && o.Excess > 0 {
 		offered := o.Served + o.Excess
 		needed := int(math.Ceil(float64(working) * offered / o.Served))
@@ -48,7 +63,7 @@ func overloaded(v View, name string) []Problem {
 	}
 	return []Problem{{
 		Key: Overloaded, Severity: state.SeverityError, Subject: about.Service.Subject(name), Summary: summary + "; " + limit,
-		Hint: hint + "; to see what causes the load, run supervisord top " + name + " --by route",
+		Hint: hint + "; to see what causes the load, run supervisord top " + name + " --by " + by,
 	}}
 }
 

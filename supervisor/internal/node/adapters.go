@@ -24,22 +24,25 @@ func measure(r *replica.Replica, containers func() []agent.Container, s Sampler)
 		c, _ := r.Current()
 		var targets []sample.Target
 		for _, k := range containers() {
-			if !k.Running || k.PID == 0 {
-				continue
+			if k.Running && k.PID != 0 {
+				targets = append(targets, targetOf(c, k))
 			}
-			t := sample.Target{Instance: k.Instance, Container: k.ID, PID: k.PID, CPULimit: k.CPULimit, MemoryLimit: k.MemoryLimit}
-			service, _ := c.Service(k.Service)
-			if service.Ingress != nil {
-				t.Port = service.Ingress.Port
-			}
-			if service.Autoscale != nil && len(k.HealthCommand) > 0 {
-				t.CheckTimeout = k.HealthTimeout
-			}
-			t.Work = mayBeChosen(c, k.Service)
-			targets = append(targets, t)
 		}
 		return s.Sample(ctx, now, targets)
 	}
+}
+
+func targetOf(c state.Cluster, k agent.Container) sample.Target {
+	t := sample.Target{Instance: k.Instance, Container: k.ID, PID: k.PID, CPULimit: k.CPULimit, MemoryLimit: k.MemoryLimit}
+	service, _ := c.Service(k.Service)
+	if service.Ingress != nil {
+		t.Port = service.Ingress.Port
+	}
+	if service.Autoscale != nil && len(k.HealthCommand) > 0 {
+		t.CheckTimeout = k.HealthTimeout
+	}
+	t.Work = mayBeChosen(c, k.Service)
+	return t
 }
 
 // The agent finds this interface with a type assertion, which would fail silently.

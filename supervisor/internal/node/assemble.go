@@ -19,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/containers/owners"
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/gauge"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
@@ -75,6 +76,7 @@ type Node struct {
 	Releases   *release.Releases
 	health     HostHealth
 	Waker      *wake.Waker
+	gauge      *gauge.Gauge
 	Notifier   *notify.Sender
 	history    *history.Recorder
 	// Maintenance is the zero value if maintenance is disabled.
@@ -96,6 +98,7 @@ func Assemble(p Parts) *Node {
 	n.Cluster = replica.NewCluster(replica.Options{Replica: p.Replica, Log: p.Log, Peers: p.Peers, Self: p.Self, Logger: part("cluster")})
 	host := p.Self.Name
 	n.assembleWaker(&p)
+	n.assembleGauge(&p)
 	n.assembleAgentHelpers(p)
 	n.avoidance = avoid.New(p.Conditions, part("nginx"))
 	n.Agent = agent.New(n.agentOptions(p, part("agent")))

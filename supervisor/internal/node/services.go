@@ -27,6 +27,9 @@ func (n *Node) Services(servers membership.Servers, images peer.Images, logs pee
 	if n.owners != nil {
 		s.Owners = n.owners
 	}
+	if n.gauge != nil {
+		s.Gauge = n.gauge
+	}
 	if n.frames != nil {
 		s.Frames = n.frames
 	}

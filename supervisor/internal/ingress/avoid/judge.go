@@ -10,7 +10,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// The test and its constants are described in avoid.lua.
+// The tests and their constants are described in avoid.lua.
 const (
 	limit, trialLimit         = 15, 11
 	brokenFraction, usualRate = 0.5, 0.01
@@ -60,7 +60,8 @@ type record struct {
 	respondedAt   time.Time
 	siteResponses uint64
 	// stuck is the number of requests in flight that have been counted as bad.
-	stuck int
+	stuck  int
+	series series
 	suspicion
 }
 
@@ -77,6 +78,8 @@ type suspicion struct {
 	// neededUntil is the time before which the siblings cannot do without the instance.
 	neededUntil time.Time
 	passed      int
+	// flaky is set if the instance was avoided for its series of errors.
+	flaky bool
 	// usual is the siblings' latency and rate the site's requests per second, when the avoidance started.
 	usual time.Duration
 	rate  float64
@@ -95,6 +98,7 @@ type judge struct {
 func (j *judge) observe(now time.Time, site lbconfig.Site, seen map[server]observation) {
 	var all []*record
 	var sent uint64
+	var total accesslog.Counts
 	records := map[server]*record{}
 	for _, s := range slices.Concat(site.Servers, site.Reserve) {
 		o, known := seen[serverOf(s)]
@@ -112,6 +116,8 @@ func (j *judge) observe(now time.Time, site lbconfig.Site, seen map[server]obser
 		}
 		sent += o.counts.Sent()
 		j.responses += o.counts.Requests
+		total.Requests += o.counts.Requests
+		total.Errors += o.counts.Errors
 		records[serverOf(s)] = r
 		all = append(all, r)
 	}
@@ -124,6 +130,11 @@ func (j *judge) observe(now time.Time, site lbconfig.Site, seen map[server]obser
 		j.classify(r, usualLatency(siblings(all, n)))
 	}
 	for n, r := range all {
+		if r.series.add(r.counts, total, j.bound) && r.since.IsZero() {
+			r.suspicion = suspicion{flaky: true, struckAt: now, clients: r.series.clients}
+			r.evidence.Hurt = int(r.series.errors) - r.bad
+			r.series = series{}
+		}
 		if r.bad > 0 || r.score > 0 {
 			j.decide(r, siblings(all, n))
 		}
@@ -237,7 +248,14 @@ func (j *judge) decide(r *record, siblings []*record) {
 		most = trialLimit
 	}
 	others := baseline(siblings)
-	r.score = min(most, r.score+float64(r.bad)*math.Log(brokenFraction/max(usualRate, others))-float64(r.good))
+	worth := 1.0
+	if r.flaky {
+		worth = flakyWorth
+	}
+	r.score = min(most, r.score+float64(r.bad)*math.Log(brokenFraction/max(usualRate, others))-worth*float64(r.good))
+	if r.flaky && r.since.IsZero() && r.bad > 0 {
+		r.score = most
+	}
 	if others >= sharedFraction || r.score <= 0 {
 		r.suspicion = suspicion{}
 		return
@@ -281,11 +299,17 @@ func (j *judge) strike(r *record, most float64) {
 	if r.symptom == state.SymptomSlow {
 		clients = r.counts.Clients // no response was quick
 	}
+	r.clients = withClients(r.clients, clients)
+}
+
+// withClients adds clients to a set of at most boundClients.
+func withClients(set, clients []uint32) []uint32 {
 	for _, client := range clients {
-		if len(r.clients) < boundClients && !slices.Contains(r.clients, client) {
-			r.clients = append(r.clients, client)
+		if len(set) < boundClients && !slices.Contains(set, client) {
+			set = append(set, client)
 		}
 	}
+	return set
 }
 
 // avoided returns the evidence by instance ID. An instance that has just returned may fail again.

@@ -1,8 +1,11 @@
 package avoid
 
 import (
+	"net/netip"
+	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/route"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/problems"
 )
@@ -45,6 +48,7 @@ func (t *Tracker) Overloads() map[string]problems.Overload {
 			continue
 		}
 		o := problems.Overload{Held: last.Held, WaitSeconds: last.Seconds}
+		o.Route, o.Client = parseCause(last.Cause)
 		if seconds := last.at.Sub(first.at).Seconds(); seconds > 0 {
 			o.Served = float64(last.Served-first.Served) / seconds
 			o.Excess = (float64(last.Shed-first.Shed) + float64(last.Held-first.Held)) / seconds
@@ -52,4 +56,16 @@ func (t *Tracker) Overloads() map[string]problems.Overload {
 		overloads[name] = o
 	}
 	return overloads
+}
+
+// parseCause returns the parts of lbconfig.SiteQueue.Cause that anyone may read.
+func parseCause(cause string) (heldRoute, client string) {
+	kind, name, _ := strings.Cut(cause, " ")
+	if address, err := netip.ParseAddr(name); kind == "client" && err == nil {
+		return "", address.String()
+	}
+	if method, path, ok := strings.Cut(name, " "); kind == "route" && ok {
+		return route.Redact(string(route.Append(nil, []byte(method), []byte(path)))), ""
+	}
+	return "", ""
 }

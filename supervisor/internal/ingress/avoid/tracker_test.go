@@ -31,6 +31,15 @@ func TestOverloadsFollowNginx(t *testing.T) {
 		}
 		wants(0, lbconfig.SiteQueue{Served: 100}, problems.Overload{})
 		wants(2*time.Second, lbconfig.SiteQueue{Served: 140, Held: 14, Shed: 6}, problems.Overload{Held: 14, Served: 20, Excess: 10})
+		for cause, want := range map[string]problems.Overload{
+			"route GET /archive/17":          {Route: "GET /archive/:id"},
+			"route POST /reset/correcthorse": {Route: "POST /reset/*"},
+			"client 2001:db8::1":             {Client: "2001:db8::1"},
+			"client <script>":                {},
+		} {
+			want.Held = 14
+			wants(2*queueWindow, lbconfig.SiteQueue{Served: 140, Held: 14, Shed: 6, Cause: cause}, want)
+		}
 		// nginx restarts, and then stops.
 		wants(time.Second, lbconfig.SiteQueue{Served: 3, Held: 1}, problems.Overload{Held: 1})
 		err = errors.New("connection refused")

@@ -1,0 +1,356 @@
+-- Follows a site's requests, and decides which of them must wait in nginx.
+--
+-- Each route has a goal for its latency. While most requests miss their goals, two limits can start:
+--   - If evidence.lua finds the site full, limit.lua limits all requests of each instance.
+--   - If a slow route has grown, crowd.lua limits the groups that have grown (see groups.lua).
+--
+-- These modules take the time as an argument, and call nothing in nginx. Workers update the records without a
+-- lock, because a lost update only delays a decision. testdata/sim plays them against a plain nginx.
+local ffi = require "ffi"
+local crowd = require "supervisord_crowd"
+local evidence = require "supervisord_evidence"
+local groups = require "supervisord_groups"
+local inflight = require "supervisord_inflight"
+local limit = require "supervisord_limit"
+local M = {}
+
+-- A route's goal is GOAL_FACTOR times its usual latency plus GOAL_EXCESS seconds. With only QUICK_EXCESS
+-- seconds, a request has hardly waited.
+local GOAL_FACTOR, GOAL_EXCESS, QUICK_EXCESS = 1.5, 0.5, 0.15
+-- The number of a route's first responses whose mean is its usual latency, and the seconds over which it then adapts.
+local FIRST_RESPONSES, LATENCY_MEMORY = 16, 600
+-- The fractions of late requests that count as most, half, some and none, and the number of requests in them.
+local MOST, HALF, SOME, NONE, LATE_MEMORY = 0.75, 0.5, 0.125, 0.01, 4
+-- The seconds for which a kind of request counts as present after the latest one.
+local PRESENT = 3
+-- A request is a long poll once its instance has responded to one that it got this many seconds later.
+local OVERTAKEN = 2
+-- While clients wait, the limit and the goals grow by their size with each WAIT_SCALE seconds of that wait, up
+-- to MOST_LEEWAY times. The host whose requests wait longest thus gets more slots.
+local WAIT_SCALE, MOST_LEEWAY = 6, 3
+-- The limit ends after these seconds without the end of a request, or without a held request.
+local SILENT, CALM = 3, 5
+-- The seconds after a useless limit in which only certain evidence starts another.
+local DISTRUST = 60
+-- The seconds after a held request during which a limit counts as binding.
+local BINDING = 1
+
+-- Workers from before a reload share the records, so a new layout needs a new name in M.start.
+ffi.cdef [[
+typedef struct {
+    supervisord_group traffic;
+    supervisord_evidence evidence;
+    supervisord_limit limit;
+    supervisord_crowd crowd;
+    double late, others_late;   /* the fractions of late requests: of all, and of the groups that have not grown */
+    double others_at, grown_at; /* the times of the latest request of each kind */
+    double reason, limited_at, ended_at, answered_at;
+    double in_time_at, useless_at;
+    double usual_work;          /* the mean usual latency of the groups that have not grown */
+    bool has_ghosts;            /* the instances still work on requests whose clients have left */
+    /* These belong to other modules. */
+    double responses, errors, asked_at, held_at, grown_held_at, cause_at, wait, shed, turn, turn_at;
+    char cause[128];
+} supervisord_load;
+]]
+local records
+
+function M.start()
+    groups.start()
+    records = ffi.cast("supervisord_load *", inflight.map("load 2", ffi.sizeof("supervisord_load")))
+end
+
+function M.record(name)
+    return records + inflight.index("site " .. name)
+end
+
+-- depth returns the number of requests that have a slot of an instance.
+function M.depth(s)
+    return inflight.count(s.slots) + inflight.count(s.grown_slots)
+end
+
+-- level returns the number of slots that the groups that have grown have in a site, or 0 if there is no such group.
+function M.level(site, now)
+    local sum = 0
+    if now - site.load.grown_at < PRESENT or M.is_limited(site.load) then
+        for _, s in ipairs(site.members) do
+            sum = sum + inflight.count(s.grown_slots)
+        end
+    end
+    return sum
+end
+
+function M.is_limited(q)
+    return q.limit.value > 0 or q.crowd.limit > 0
+end
+
+function M.is_calm(q)
+    return q.late < SOME and not M.is_limited(q)
+end
+
+-- has_grown_group reports whether a group that has grown is sending requests.
+function M.has_grown_group(q, now)
+    return now - q.grown_at < PRESENT
+end
+
+local function goal_of(attempt)
+    return GOAL_FACTOR * attempt.route.latency + GOAL_EXCESS
+end
+
+local function others_are_in_time(q, now)
+    return now - q.others_at < PRESENT and q.others_late < HALF
+end
+
+local function leeway(q, now)
+    if evidence.is_losing(q.evidence) or q.crowd.limit > 0 or now - q.held_at > BINDING then
+        return 1
+    end
+    return math.min(MOST_LEEWAY, 1 + q.wait / WAIT_SCALE)
+end
+
+local function start_limit(attempt, now, reason)
+    local q = attempt.site.load
+    q.reason, q.has_ghosts = reason, evidence.is_losing(q.evidence)
+    q.limited_at, q.ended_at, q.held_at = now, now, now
+    local throughput = evidence.rates(q.evidence, now) / #attempt.site.members
+    limit.start(q.limit, now, throughput, goal_of(attempt), reason == evidence.LOSS)
+end
+
+local function end_limit(q, now, was_useless)
+    q.limit.value, q.evidence.leaving = 0, 0
+    q.has_ghosts, q.useless_at = false, was_useless and now or q.useless_at
+end
+
+local function average_late(fraction, is_late)
+    -- The addend prevents denormal numbers, which are slow.
+    return fraction + ((is_late and 1 or 1e-12) - fraction) / LATE_MEMORY
+end
+
+local function judge_other(attempt, now, is_late)
+    local q = attempt.site.load
+    q.usual_work = q.usual_work + (attempt.route.latency - q.usual_work) / FIRST_RESPONSES
+    q.others_late, q.others_at = average_late(q.others_late, is_late), now
+    if is_late then
+        q.grown_held_at = q.crowd.limit == 0 and now or q.grown_held_at
+        crowd.late(q.crowd, now, attempt.level, q.others_late > HALF)
+    elseif q.others_late < NONE then
+        q.crowd.was_useless = false
+    end
+end
+
+-- judge records whether a request was late. A limit that was useless is not tried again for the same delay.
+local function judge(attempt, now, is_late)
+    local q = attempt.site.load
+    attempt.is_judged = true
+    q.late, q.in_time_at = average_late(q.late, is_late), is_late and q.in_time_at or now
+    if q.late < NONE and q.limit.value == 0 then
+        evidence.calmed(q.evidence)
+    end
+    if not attempt.cause then
+        judge_other(attempt, now, is_late)
+    end
+    if is_late and q.late > MOST and q.limit.value == 0 and not others_are_in_time(q, now) then
+        local reason = evidence.find(q.evidence, now, now - q.useless_at < DISTRUST, now - q.in_time_at > GOAL_EXCESS)
+        if reason then
+            start_limit(attempt, now, reason)
+        end
+    end
+end
+
+local function ratio_of(attempt, now)
+    return (now - attempt.began) / (goal_of(attempt) * attempt.leeway)
+end
+
+-- end_in_round passes a request of a round to the limit. It counts only if it is a witness of the delay.
+local function end_in_round(attempt, now, is_witness)
+    local q, round = attempt.site.load, attempt.round
+    if not round or q.limit.value == 0 then
+        return
+    end
+    attempt.round = false
+    local depth, ratio = attempt.depth / attempt.leeway, is_witness and not q.has_ghosts and ratio_of(attempt, now) or nil
+    local is_useful = limit.record(q.limit, now, #attempt.site.members, round, depth, ratio, now - q.held_at < BINDING)
+    if not is_useful and not evidence.is_queued(q.evidence, now) then
+        end_limit(q, now, true)
+    end
+end
+
+-- learn updates a route's usual latency. It must not absorb a queue, so it adapts slowly unless other requests
+-- show that there is none.
+local function learn(attempt, took)
+    local q, route = attempt.site.load, attempt.route
+    route.responses = route.responses + 1
+    local is_new = route.responses == 1 or (route.responses <= FIRST_RESPONSES and q.late < MOST)
+    if is_new or (attempt.cause == "route" and q.others_late < SOME and not M.is_limited(q)) then
+        route.latency = route.latency + (took - route.latency) / math.min(route.responses, FIRST_RESPONSES)
+    elseif took < route.latency or not M.is_limited(q) then
+        local weight = 1 / math.max(FIRST_RESPONSES, LATENCY_MEMORY * groups.rate(route))
+        route.latency = route.latency + (math.min(took, goal_of(attempt)) - route.latency) * weight
+    end
+end
+
+-- work_of returns the seconds for which a request usually needs a worker. A route that has grown may spend
+-- its time waiting for something else, so it counts at most as much as the others.
+local function work_of(q, route, cause)
+    return (cause == "route" or route.is_slow) and math.min(route.latency, q.usual_work) or route.latency
+end
+
+-- arrived counts a new request, and returns the result of groups.cause.
+function M.arrived(q, now, route, client)
+    groups.count(q.traffic, route, client, now, not M.is_calm(q))
+    local cause = groups.cause(q.traffic, route, client)
+    q.grown_at = cause and now or q.grown_at
+    evidence.arrived(q.evidence, now, work_of(q, route, cause))
+    crowd.arrived(q.crowd, now, route, cause, q.limit.value > 0)
+    return cause
+end
+
+-- sent records an attempt that has taken a slot. It has the fields site, instance, began, route and cause.
+-- has_passed is set if it may have gone before requests that wait.
+function M.sent(attempt)
+    local site = attempt.site
+    local q = site.load
+    attempt.is_judged, attempt.round, attempt.level = false, false, M.level(site, attempt.began)
+    if q.limit.value > 0 and not q.has_ghosts and attempt.route.responses > 0 then
+        attempt.depth, attempt.leeway = M.depth(attempt.instance), leeway(q, attempt.began)
+        attempt.round = limit.join(q.limit, attempt.began, #site.members, goal_of(attempt) * attempt.leeway) or false
+    end
+end
+
+local function is_unlimited(attempt)
+    local q = attempt.site.load
+    return q.limit.value == 0 or attempt.began <= q.limited_at
+end
+
+local function inform_crowd(attempt, now, is_late)
+    local c = attempt.site.load.crowd
+    if is_late and not evidence.is_losing(attempt.site.load.evidence) then
+        crowd.answered_late(c, now, attempt.began, attempt.level)
+    elseif not is_late then
+        local is_quick = now - attempt.began < GOAL_FACTOR * attempt.route.latency + QUICK_EXCESS
+        crowd.in_time(c, now, attempt.began, attempt.level, is_quick)
+    end
+end
+
+-- answered records the response to an attempt. may_bypass is set for an error or a file, which shows
+-- nothing by being quick, because it may have bypassed the instance's queue.
+function M.answered(attempt, now, may_bypass)
+    local q, route, took = attempt.site.load, attempt.route, now - attempt.began
+    local is_late = took > goal_of(attempt)
+    q.ended_at = now
+    if may_bypass and not is_late then
+        return end_in_round(attempt, now, false)
+    end
+    q.answered_at = now
+    attempt.instance.answered_began = math.max(attempt.instance.answered_began or 0, attempt.began)
+    evidence.answered(q.evidence, now, work_of(q, route, attempt.cause), is_late and route.responses > 0)
+    -- A crawler that waits longer than the visitors must not hide that they leave.
+    if not attempt.has_passed and not (attempt.cause and is_unlimited(attempt)) then
+        evidence.ended(q.evidence, false)
+    end
+    if not attempt.cause and is_unlimited(attempt) then
+        evidence.served(q.evidence, now, took)
+    end
+    if route.responses > 0 and attempt.has_slot then
+        if not attempt.is_judged then
+            judge(attempt, now, is_late)
+        end
+        if not attempt.cause and not route.is_slow then
+            inform_crowd(attempt, now, is_late)
+        end
+    end
+    end_in_round(attempt, now, not (is_late and attempt.cause and others_are_in_time(q, now)))
+    -- Workers take requests in order, so the ghosts are gone once a later request is answered. They share a CPU with it.
+    if q.has_ghosts and not is_unlimited(attempt) and not (is_late and q.reason == evidence.CPU) then
+        q.has_ghosts = false
+        limit.restart_round(q.limit, now)
+    end
+    learn(attempt, took)
+end
+
+-- abandoned records that the client of an attempt has given up, or that nginx has.
+function M.abandoned(attempt, now)
+    local q = attempt.site.load
+    q.ended_at = now
+    if not attempt.has_passed then
+        evidence.ended(q.evidence, true)
+    end
+    if is_unlimited(attempt) then
+        if not attempt.cause and not attempt.has_passed then
+            evidence.left(q.evidence, now - attempt.began)
+        end
+        q.has_ghosts = q.limit.value > 0 and (q.has_ghosts or attempt.is_judged)
+    end
+    if attempt.is_judged then
+        judge(attempt, now, true)
+    end
+    end_in_round(attempt, now, attempt.is_judged)
+end
+
+-- may_hang reports whether a late attempt may never end. It would then keep out the requests that could overtake it.
+local function may_hang(attempt, now)
+    local q = attempt.site.load
+    local is_silent = now - math.max(attempt.began, q.answered_at) > SILENT + goal_of(attempt)
+    return q.limit.value > 0 and is_silent and not evidence.is_queued(q.evidence, now)
+end
+
+-- unanswered looks at an open attempt that has a slot. It returns true if the attempt should free the slot,
+-- because it waits for something other than its turn.
+function M.unanswered(attempt, now)
+    local q = attempt.site.load
+    local is_late = attempt.route.responses > 0 and now - attempt.began > goal_of(attempt)
+    crowd.unanswered(q.crowd, now, attempt.began, attempt.route)
+    if (attempt.instance.answered_began or 0) > attempt.began + OVERTAKEN then
+        end_in_round(attempt, now, is_late and not attempt.cause)
+        return not attempt.cause
+    elseif is_late and not attempt.is_judged then
+        judge(attempt, now, true)
+    end
+    -- A group that occupies the workers gets responses. If nothing ends, the site waits for something else.
+    if is_late and attempt.cause and now - q.ended_at > goal_of(attempt) and not evidence.is_losing(q.evidence) then
+        q.crowd.limit = 0
+    end
+    if attempt.round and limit.is_overdue(q.limit, ratio_of(attempt, now)) then
+        end_in_round(attempt, now, true)
+    end
+    return is_late and may_hang(attempt, now)
+end
+
+-- measured records a measurement of the daemon; see evidence.measured.
+function M.measured(q, now, measurement)
+    evidence.measured(q.evidence, now, measurement, q.late < HALF and not M.is_limited(q))
+    local rests_on_it = q.reason == evidence.QUEUE or q.reason == evidence.CPU
+    local is_holding = q.limit.value > 0 and now - q.held_at < BINDING
+    if measurement.full == "no" and rests_on_it and is_holding and not evidence.is_losing(q.evidence) then
+        limit.has_spare_capacity(q.limit)
+    end
+end
+
+local function review_limit(site, now)
+    local q = site.load
+    -- If nothing ends, the requests in the instances may be waiting for the held ones.
+    local is_stuck = now - q.ended_at > SILENT and not (q.has_ghosts or q.limit.has_worked or evidence.is_queued(q.evidence, now))
+    if now - q.held_at > CALM then
+        end_limit(q, now, false)
+    elseif is_stuck or not evidence.lasts(q.evidence, now, q.reason) then
+        end_limit(q, now, is_stuck or q.reason == evidence.WORKERS and now - q.held_at < BINDING)
+    end
+end
+
+-- limits returns the number of requests that each instance of a site may have, and the level that the groups
+-- that have grown may reach. Either is infinite if there is no limit.
+function M.limits(site, now)
+    local q = site.load
+    if q.limit.value > 0 then
+        review_limit(site, now)
+    end
+    -- If a burst is over and its clients wait, they must not wait longer than they would in the instances.
+    local is_over = not M.has_grown_group(q, now) and not evidence.is_losing(q.evidence)
+    if is_over or now - q.grown_held_at > CALM then
+        q.crowd.limit = 0
+    end
+    local most = q.limit.value > 0 and math.floor(q.limit.value * leeway(q, now) + 1 / 2) or math.huge
+    return most, q.crowd.limit > 0 and math.floor(q.crowd.limit) or math.huge
+end
+
+return M
