@@ -1,0 +1,51 @@
+-- Replays traces of requests through the shipped rules, and prints the instances that are avoided and then fail a test.
+--
+-- A trace starts with the line "trace INSTANCES", has a line "SECONDS INSTANCE DURATION STATUS" for each request,
+-- and ends with "end". Status 0 means that the client has left. The output has a line of instances for each trace.
+local clock = require "clock"
+local nginx = require "nginx"
+
+local host, avoided
+
+function nginx.measure() end
+
+local function finish(request)
+    nginx.finish(request, request.status ~= 0 and request.status or nil)
+end
+
+local function send(request)
+    nginx.send_to(host[1], request, request.to)
+    clock.after(request.duration, finish, request)
+end
+
+local function poll()
+    for port, seconds in pairs(nginx.avoided(nginx.conditions(host))) do
+        avoided[port] = avoided[port] or seconds > 0 or nil
+    end
+end
+
+local id, last = 0, 0
+for line in io.lines() do
+    local instances = line:match("^trace (%d+)$")
+    if instances then
+        host, avoided = nginx.start(1, tonumber(instances))[1], {}
+    elseif line == "end" then
+        for second = 1, last do
+            clock.at(second, poll)
+        end
+        clock.run()
+        local ports = {}
+        for port in pairs(avoided) do
+            ports[#ports + 1] = port
+        end
+        table.sort(ports)
+        print(table.concat(ports, " "))
+    else
+        local at, to, duration, status = assert(line:match("^(%S+) (%d+) (%S+) (%d+)$"))
+        id, last = id + 1, tonumber(at)
+        clock.at(last, send, {
+            id = id, to = tonumber(to), duration = tonumber(duration), status = tonumber(status),
+            method = "GET", request_uri = "/", binary_remote_addr = string.char(10, 0, 0, id % 256),
+        })
+    end
+end

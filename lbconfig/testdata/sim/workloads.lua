@@ -1,0 +1,266 @@
+-- Generates a site and its traffic from a seed. Each workload has usual visitors, and an event from START to STOP.
+local M = { START = 20, STOP = 80 }
+local START, STOP = M.START, M.STOP
+local END = STOP + 5
+
+-- The visitors' routes, and the cumulative fractions of their requests.
+local PAGES, SHARES = { "/", "/items/7", "/cart", "/search", "/account" }, { 0.45, 0.7, 0.85, 0.95, 1 }
+local VISITORS = 300
+
+local function one_of(...)
+    return (select(math.random(select("#", ...)), ...))
+end
+
+local function between(low, high)
+    return low * (high / low) ^ math.random()
+end
+
+local function exponential()
+    return -math.log(1 - math.random())
+end
+
+local function address(n)
+    return string.char(10, 0, math.floor(n / 256), n % 256)
+end
+
+local function page()
+    local at = math.random()
+    for n, share in ipairs(SHARES) do
+        if at <= share then
+            return PAGES[n]
+        end
+    end
+end
+
+local function around(w, mean)
+    local normal = math.sqrt(2 * exponential()) * math.cos(2 * math.pi * math.random())
+    return mean * math.exp(w.spread * normal - w.spread ^ 2 / 2)
+end
+
+-- class adds a kind of client. Those that cancel on purpose, and crawlers, are not counted.
+local function class(w, name, patience, uncounted)
+    w.classes[#w.classes + 1] = { name = name, patience = patience, counted = not uncounted }
+    return #w.classes
+end
+
+-- add adds a request. Its path and client are a visitor's unless the traffic sets them, and wait may be a function of the time.
+local function add(w, traffic, at)
+    local wait = type(traffic.wait) == "function" and traffic.wait(at) or traffic.wait or 0
+    w.requests[#w.requests + 1] = {
+        at = at, class = traffic.class, path = traffic.path or (w.has_one_route and PAGES[1] or page()),
+        client = address(traffic.client or math.random(w.addresses)), luck = math.random(),
+        work = around(w, traffic.work), wait = traffic.exact and wait or around(w, wait), repeat_until = traffic.repeat_until or 0,
+    }
+end
+
+local function arrive(w, traffic, from, to, rate)
+    local at = from + exponential() / rate
+    while at < to do
+        add(w, traffic, at)
+        at = at + exponential() / rate
+    end
+end
+
+local function visitors(w, wait)
+    local traffic = { class = class(w, "pages", w.patience), work = wait and w.work / 20 or w.work, wait = wait }
+    arrive(w, traffic, 0, END, w.usual)
+    return traffic
+end
+
+-- The sites of these kinds are below their capacity.
+local healthy = {}
+
+function healthy.steady(w)
+    visitors(w)
+end
+
+-- A feature that waits for another API gets popular.
+function healthy.launch(w)
+    visitors(w)
+    local slow = between(1, 10)
+    local calls = { class = class(w, "calls", 4 * slow + 5), path = "/ask", work = w.work / 50, wait = slow }
+    arrive(w, calls, 0, START, one_of(0.001, 0.3))
+    arrive(w, calls, START, STOP, between(5, 60))
+end
+
+-- A dependency slows down, perhaps during a surge of all routes or of one.
+function healthy.dependency(w)
+    local slow, ramp = between(0.5, w.patience / 3), between(0.5, 40)
+    local pages = visitors(w, function(at)
+        return w.work + ((at < START or at > STOP) and 0 or slow * math.min(1, (at - START) / ramp))
+    end)
+    pages.path = one_of(false, "/sale")
+    arrive(w, pages, START, STOP, w.usual * one_of(0.001, 0.5, 2))
+end
+
+-- The database stalls now and then, while a slow feature is popular.
+function healthy.stalls(w)
+    local lasts, every, slow = between(0.5, w.patience / 2), between(10, 30), between(1, 5)
+    local function stall(at)
+        return at > START and math.max(0, lasts - at % every) or 0
+    end
+    local pages = { class = class(w, "pages", w.patience), work = w.work, exact = true, wait = stall }
+    arrive(w, pages, 0, END, w.usual / 4)
+    local calls = { class = class(w, "calls", 4 * slow + w.patience), path = "/ask", work = w.work / 50 }
+    function calls.wait(at)
+        return slow + stall(at)
+    end
+    arrive(w, calls, START, STOP, between(5, 30))
+end
+
+-- A dependency is down for longer than the clients wait. Its requests then finish at once, or never.
+function healthy.outage(w)
+    local lasts, is_final = w.patience + between(2, 15), math.random(2) == 1
+    local function wait(at)
+        return at > START and at < START + lasts and (is_final and 100 or START + lasts - at) or 0
+    end
+    w.work = w.work / one_of(1, 20)
+    arrive(w, { class = class(w, "pages", w.patience), work = w.work, exact = true, wait = wait }, 0, END, w.usual)
+    arrive(w, { class = class(w, "patient", 70), work = w.work, exact = true, wait = wait }, 0, END, w.usual / 10)
+end
+
+-- Clients reconnect their long polls.
+function healthy.polls(w)
+    visitors(w)
+    local polls = { class = class(w, "polls", 25), path = "/poll", work = w.work / 50, wait = 20, exact = true, repeat_until = STOP - 20 }
+    for _ = 1, between(50, 1000) do
+        add(w, polls, START + 4 * math.random())
+    end
+end
+
+-- Most clients of a search cancel it. The search may have been quick before, and may be the only traffic.
+function healthy.typeahead(w)
+    local slow, is_alone = between(1.5, 4), math.random(4) == 1
+    if not is_alone then
+        visitors(w)
+    end
+    local search = { class = class(w, "patient", 4 * slow + 5), path = "/suggest", work = w.work / 50, wait = one_of(0.1, slow) }
+    arrive(w, search, 0, START, 3)
+    search.wait = slow
+    arrive(w, search, START, STOP, 3)
+    search.class = class(w, "canceled", 0.7 * slow, true)
+    arrive(w, search, START, STOP, between(5, 50))
+end
+
+-- All requests become long, apart from those of a monitor.
+function healthy.long(w)
+    local lasts = between(15, 55)
+    local requests = { class = class(w, "long", 70), path = "/generate", work = w.work / 50, wait = one_of(0.1, lasts), exact = true }
+    arrive(w, requests, 0, START, 3)
+    requests.wait = lasts
+    arrive(w, requests, START, 4 * STOP, between(0.2, 3))
+    arrive(w, { class = class(w, "monitor", 5), path = "/health", work = 0.001 }, 0, 4 * STOP, one_of(0.001, 0.1))
+    w.ends = 4 * STOP
+end
+
+-- All instances start to fail some requests.
+function healthy.errors(w)
+    visitors(w)
+    w.failing, w.error_rate = w.instances, between(0.01, 0.3)
+end
+
+-- The sites of these kinds are full for a while, but their clients can wait.
+local busy = {}
+
+function busy.burst(w)
+    visitors(w)
+    local over = between(0.5, 5)
+    local hooks = { class = class(w, "webhooks", w.patience), path = "/hook", work = w.work, client = one_of(false, VISITORS + 1) }
+    arrive(w, hooks, START, START + over, w.capacity * w.patience * between(0.2, 0.7) / over)
+end
+
+-- A short surge, with a few impatient clients.
+function busy.surge(w)
+    local factor = between(1.1, 2)
+    arrive(w, visitors(w), START, START + math.min(40, 0.6 * w.patience / (factor - 1)), factor * w.capacity - w.usual)
+    arrive(w, { class = class(w, "impatient", 2, true), work = w.work }, 0, END, w.capacity / 50)
+end
+
+-- A load test with a fixed number of connections.
+function busy.loadtest(w)
+    visitors(w)
+    local patience = one_of(2, 10)
+    local test = { class = class(w, "test", patience), path = PAGES[1], client = VISITORS + 1, work = w.work, repeat_until = STOP }
+    for _ = 1, (w.capacity - w.usual) * patience * between(0.2, 0.6) do
+        add(w, test, START + 10 * math.random())
+    end
+end
+
+-- The sites of these kinds lose clients behind a plain nginx.
+local troubled = {}
+
+function troubled.overload(w)
+    w.factor, w.patience = one_of(1.5, 3, 5), one_of(5, 10)
+    arrive(w, visitors(w), START, STOP, w.factor * w.capacity - w.usual)
+end
+
+-- A crawler requests a slow route from one address or from many, or the visitors' routes from one address.
+function troubled.crawler(w)
+    w.patience, w.addresses = one_of(5, 10), VISITORS
+    visitors(w)
+    local crawler = { class = class(w, "crawler", one_of(5, 20), true), client = VISITORS + 1, work = w.work }
+    if math.random(4) > 1 then
+        crawler.path, crawler.client, crawler.work = "/archive/7", one_of(false, VISITORS + 1), between(0.5, 3)
+    end
+    arrive(w, crawler, START, STOP, between(1.5, 5) * w.instances * w.workers / crawler.work)
+end
+
+-- A crawler floods a slow route of a small site, from the address of the visitors' proxy.
+function troubled.archive(w)
+    w.instances, w.workers, w.hosts, w.patience, w.spread, w.addresses = 3, 4, 1, 5, 0.1, 1
+    w.work, w.usual, w.limit = 0.06, 15, one_of("accept", "declared", "hidden", "hidden")
+    visitors(w)
+    arrive(w, { class = class(w, "crawler", one_of(5, 20), true), path = "/archive/7", work = 2 }, START, STOP, 30)
+end
+
+-- One of two instances hangs, and later a dependency slows down.
+function troubled.hanging(w)
+    w.instances, w.hanging = 2, 1
+    visitors(w, function(at)
+        return w.work + (at > (START + STOP) / 2 and 1 or 0)
+    end)
+end
+
+-- One instance fails a tenth of its requests.
+function troubled.flaky(w)
+    w.instances, w.hosts = math.max(2, w.instances), 1
+    w.usual = math.max(w.usual, 10 * w.instances)
+    w.work = between(0.2, 0.7) * w.instances * w.workers / w.usual
+    visitors(w)
+    w.failing, w.error_rate = 1, 0.1
+end
+
+M.kinds = {}
+for group, kinds in pairs({ healthy = healthy, busy = busy, troubled = troubled }) do
+    for name, generate in pairs(kinds) do
+        M.kinds[#M.kinds + 1] = { name = name, group = group, generate = generate }
+    end
+end
+table.sort(M.kinds, function(a, b)
+    return a.name < b.name
+end)
+
+function M.generate(seed)
+    math.randomseed(seed)
+    local kind = M.kinds[seed % #M.kinds + 1]
+    local w = {
+        seed = seed, kind = kind.name, group = kind.group, classes = {}, requests = {}, failing = 0, ends = END,
+        instances = one_of(1, 2, 3, 6), hosts = one_of(1, 1, 3), workers = one_of(2, 4, 8),
+        -- What limits an instance: its CPU, or workers with an accept queue, with in_flight, or with neither.
+        limit = one_of("cpu", "accept", "declared", "hidden"),
+        spread = one_of(0.1, 0.3, 0.8), patience = one_of(5, 10, 30),
+        has_one_route = math.random(3) == 1, addresses = one_of(1, VISITORS, VISITORS),
+    }
+    -- A background job may use all the CPU that requests leave, so that a healthy site is measured as full.
+    w.seems_full = kind.group == "healthy" and math.random(8) == 1
+    w.work = math.min(0.3, w.instances * w.workers / between(20, 120))
+    w.capacity = w.instances * w.workers / w.work
+    w.usual = w.capacity * between(0.2, 0.7)
+    kind.generate(w)
+    table.sort(w.requests, function(a, b)
+        return a.at < b.at
+    end)
+    return w
+end
+
+return M
