@@ -90,6 +90,22 @@ func (c *evaluation) arriving() (now, stood float64) {
 	return now, stood
 }
 
+// byThroughput returns the load in cores that the arriving requests amount to at the rate that a full instance
+// serves, or 0 unless the instances are full below their CPU limit. Such an instance also spends CPU time on
+// accepting the requests that it queues, so its usage overstates what it can serve.
+func (c *evaluation) byThroughput() float64 {
+	if !c.lasting() || c.capacity.usable == 0 || c.capacity.carried < leastRequests {
+		return 0
+	}
+	// The first frame of a queue is partly from before it, and carried follows slowly.
+	last, frames := len(c.queues.frames)-1, c.h.count(queueProof)-1
+	served := 0.0
+	for i := range frames {
+		served += c.queues.finished(last-i) / float64(frames)
+	}
+	return c.queues.newest().Use[Requests] / max(served, c.capacity.carried) * c.perInstance()
+}
+
 // backlog returns the instances that the queue occupies once new instances
 // serve. A request stays with the instance that got it, so new instances can
 // only relieve the others of new requests.
@@ -131,6 +147,7 @@ func (c *evaluation) lasting() bool {
 // modelOut returns the count that the model needs now.
 func (c *evaluation) modelOut() vote {
 	now, stood := c.arriving()
+	now = max(now, c.byThroughput())
 	v := vote{metric: ByModel, arriving: now / c.perInstance(), futile: c.futileFor(CPU), exact: true}
 	v.wanted, v.formula = c.size(now, c.TimeToServe)
 	full := c.out.utilisation(CPU) >= saturation

@@ -70,6 +70,18 @@ func TestOneInstanceCarriesALightLoadOfSlowRequests(t *testing.T) {
 	}
 }
 
+// Two instances serve 20 of 60 requests per second, and spend most of their little CPU time on accepting them.
+func TestFullPoolIsSizedByItsThroughput(t *testing.T) {
+	in := Input{Now: now(), Policy: Policy{Min: 2, Max: 60}, Desired: 2, Ready: 2, TimeToServe: time.Second}
+	in.Frames = repeat(120, Frame{Counted: 2, CPUs: 0.5, Use: Use{CPU: 0.004, Requests: 10, InFlight: 2}})
+	for n := range 5 {
+		in = in.with(newest(5-n, Frame{Counted: 2, CPUs: 0.5, Use: Use{CPU: 0.02, Requests: 60, InFlight: float64(2 + 40*(n+1))}}))
+	}
+	if d := Decide(in); d.Wanted < 8 || d.Wanted > 12 {
+		t.Error(d.Sentence("it"))
+	}
+}
+
 func TestMarginFollowsRises(t *testing.T) {
 	wanted := func(in Input) int { return Decide(in).Wanted }
 	calm, bursty := quiet(14), quiet(14).with(burst(700, 9), burst(500, 9), burst(300, 9))
