@@ -38,6 +38,8 @@ func scalesUpTo(most int, more string) string {
 func BenchmarkOverload(b *testing.B) {
 	const fixed, slowStart = "deploy: {replicas: 2}", twoWorkers + `, START_SECONDS: "10"`
 	const limited = `deploy: {replicas: 2, resources: {limits: {cpus: "0.2"}}}`
+	const defaults = `x-autoscale: {min: 2, max: 16}
+    deploy: {resources: {limits: {cpus: "0.5"}}}`
 	for _, c := range []struct {
 		name, variables, scaling string
 		usual, peak              float64
@@ -49,9 +51,10 @@ func BenchmarkOverload(b *testing.B) {
 		{"cpu30", busyCPU, limited, 10, 30},
 		{"cpu100", busyCPU, limited, 10, 100},
 		{"surge", slowStart, scalesUpTo(8, ""), 6, 48},
+		{"surge-default", twoWorkers, defaults, 10, 60},
 	} {
 		for _, proxy := range []string{"ours", "haproxy"} {
-			if c.name == "surge" && proxy == "haproxy" {
+			if strings.HasPrefix(c.name, "surge") && proxy == "haproxy" {
 				continue // the autoscaler does not see HAProxy's queue
 			}
 			b.Run(proxy+"-"+c.name, func(b *testing.B) {
@@ -81,7 +84,8 @@ func (m *mishapRig) measureSurge(address string, usual, peak float64) {
 	start := time.Now().Add(*mishapLead)
 	end := start.Add(*mishapDuration)
 	var completed, failed, lastFailure float64
-	for _, r := range load.Run(m.ctx) {
+	results := load.Run(m.ctx)
+	for _, r := range results {
 		if at := r.Start.Add(r.Duration); r.Harm(load.Timeout) != "" {
 			failed++
 			lastFailure = max(0, r.Start.Sub(end).Seconds())
@@ -92,6 +96,7 @@ func (m *mishapRig) measureSurge(address string, usual, peak float64) {
 	m.b.ReportMetric(0, "ns/op")
 	m.b.ReportMetric(completed/mishapDuration.Seconds(), "completed/s")
 	m.b.ReportMetric(failed, "failed")
+	m.b.ReportMetric(100*float64(len(results.Hurt(time.Second)))/float64(len(results)), "late-%")
 	m.b.ReportMetric(lastFailure, "recovery-s")
 	m.logEvents(start)
 }

@@ -152,20 +152,24 @@ func BenchmarkThroughput(b *testing.B) {
 
 func (r *throughputRig) startDaemon(b *testing.B, name, binary string) pathSite {
 	s := pathSite{site: newSite(b, binary, "")}
-	// Tests run one worker. The daemon's first reload restores the default.
+	s.useAllCores()
+	s.check(s.WriteCompose(strings.NewReplacer("NAME", name, "IMAGE", buildApp(b)).Replace(throughputFile)))
+	s.check(s.Start(s.ctx))
+	s.ready(4)
+	_, err := s.Client.ImportCert(s.ctx, "https.localhost", api.ImportCert{Cert: r.cert, Key: r.key})
+	s.check(err)
+	r.proxies["http"] = append(r.proxies["http"], measuredProxy{name, s.Public})
+	r.proxies["https"] = append(r.proxies["https"], measuredProxy{name, s.Secure})
+	return s
+}
+
+// useAllCores gives nginx its default number of workers with the daemon's first reload. Tests run one worker.
+func (s pathSite) useAllCores() {
 	conf := (&demo.PrivateNginx{Dir: filepath.Join(s.Dir, "nginx")}).Conf()
 	text, err := os.ReadFile(conf)
 	s.check(err)
 	text = bytes.Replace(text, []byte("worker_processes 1;"), []byte("worker_processes auto;"), 1)
 	s.check(os.WriteFile(conf, text, 0o644))
-	s.check(s.WriteCompose(strings.NewReplacer("NAME", name, "IMAGE", buildApp(b)).Replace(throughputFile)))
-	s.check(s.Start(s.ctx))
-	s.ready(4)
-	_, err = s.Client.ImportCert(s.ctx, "https.localhost", api.ImportCert{Cert: r.cert, Key: r.key})
-	s.check(err)
-	r.proxies["http"] = append(r.proxies["http"], measuredProxy{name, s.Public})
-	r.proxies["https"] = append(r.proxies["https"], measuredProxy{name, s.Secure})
-	return s
 }
 
 func (r *throughputRig) startOthers(scheme string) {
@@ -229,14 +233,14 @@ func (r *throughputRig) startKamal(scheme, dir string, servers []string) {
 }
 
 // spawn runs a proxy until the benchmark ends, with its standard output in a file.
-func (r *throughputRig) spawn(cmd *exec.Cmd) {
-	log, err := os.Create(filepath.Join(r.t.TempDir(), "log"))
-	r.check(err)
+func (s pathSite) spawn(cmd *exec.Cmd) {
+	log, err := os.Create(filepath.Join(s.t.TempDir(), "log"))
+	s.check(err)
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, os.Stderr, demo.ChildProcess(syscall.SIGTERM)
-	r.check(cmd.Start())
-	r.t.Cleanup(func() {
-		r.check(cmd.Process.Signal(syscall.SIGTERM))
+	s.check(cmd.Start())
+	s.t.Cleanup(func() {
+		s.check(cmd.Process.Signal(syscall.SIGTERM))
 		_ = cmd.Wait() // reports the signal
 	})
 }

@@ -20,7 +20,7 @@ import (
 func serveShop() {
 	time.Sleep(time.Duration(number("START_SECONDS")) * time.Second)
 	broken := os.Getenv("BROKEN")
-	page := shopPage()
+	page, timed := shopPage(), timedPage()
 	var sickness atomic.Value
 	mux := http.NewServeMux()
 	mux.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
@@ -44,6 +44,8 @@ func serveShop() {
 			hang(w, r)
 		case kind == "slow":
 			time.Sleep(3 * time.Second)
+		case r.URL.Query().Has("work") || r.URL.Query().Has("wait"):
+			timed(r)
 		default:
 			page()
 		}
@@ -80,6 +82,21 @@ func shopPage() func() {
 			}
 		default:
 			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}
+
+// timedPage returns a page that needs one of WORKERS workers for the duration ?work=, and then waits for ?wait=.
+func timedPage() func(*http.Request) {
+	workers := make(chan struct{}, number("WORKERS"))
+	return func(r *http.Request) {
+		if work, err := time.ParseDuration(r.URL.Query().Get("work")); err == nil {
+			workers <- struct{}{}
+			time.Sleep(work)
+			<-workers
+		}
+		if wait, err := time.ParseDuration(r.URL.Query().Get("wait")); err == nil {
+			time.Sleep(wait)
 		}
 	}
 }
