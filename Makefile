@@ -18,7 +18,7 @@ FULL    := SUPERVISORD_TEST_TIER=full
 # The commit time orders the packages that have the same version number.
 DEBVERSION ?= $(NUMBER)+$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0)
 
-.PHONY: all help build deb deb-path release publish vulncheck demo test test-ci test-release test-full test-hosts test-vm test-databases unit lint lint-ui bench soak chaos sim docs clean
+.PHONY: all help build deb deb-path release publish vulncheck demo test test-ci test-release test-full test-hosts test-vm test-databases unit lint lint-ui lint-scripts bench soak chaos sim docs clean
 
 all: build
 
@@ -101,7 +101,7 @@ test-databases: ## Test further database versions
 unit: ## Run the quick tests that need only Go
 	@./.ci/test unit
 
-lint: lint-ui ## Run gofmt, go vet, staticcheck and lint-ui
+lint: lint-ui lint-scripts ## Run gofmt, go vet, staticcheck, lint-ui and lint-scripts
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-clean:"; gofmt -l .; exit 1; }
 	$(GO) vet -tags hosts ./...
 	$(GO) tool staticcheck -tags hosts ./...
@@ -111,6 +111,11 @@ lint: lint-ui ## Run gofmt, go vet, staticcheck and lint-ui
 lint-ui: ## Type-check and lint the web UI
 	./.ci/install lint
 	$(GO) run ./.ci/ui | node .ci/ui/lint.js
+
+# Lints the Lua files and shell scripts that .ci/unlinted does not list.
+lint-scripts: ## Run luacheck and shellcheck
+	./.ci/install lint
+	./.ci/lint-scripts
 
 # The simulation, with RUNS seeds of each kind from seed FIRST on. The clusters run on one core, so that
 # each seed replays exactly.
