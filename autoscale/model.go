@@ -91,10 +91,13 @@ func (c *evaluation) arriving() (now, stood float64) {
 }
 
 // byThroughput returns the load in cores that the arriving requests amount to at the rate that a full instance
-// serves, or 0 unless the instances are full below their CPU limit. Such an instance also spends CPU time on
-// accepting the requests that it queues, so its usage overstates what it can serve.
+// serves, or 0 unless the instances are full far below their CPU limit. Such an instance spends much of its CPU
+// time on accepting the requests that it queues, so its usage overstates what it can serve.
 func (c *evaluation) byThroughput() float64 {
-	if !c.lasting() || c.capacity.usable == 0 || c.capacity.carried < leastRequests {
+	// Above this fraction of the limit, the usage is the better measure, because it also holds for an uneven load.
+	const mostlyWaiting = 0.25
+	waits := c.capacity.usable > 0 && c.capacity.usable < mostlyWaiting*c.capacity.limit
+	if !waits || !c.lasting() || c.capacity.carried < leastRequests {
 		return 0
 	}
 	// The first frame of a queue is partly from before it, and carried follows slowly.
