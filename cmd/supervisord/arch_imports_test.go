@@ -294,9 +294,12 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/direct": {
 			"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state",
 		},
-		"supervisor/internal/ingress/avoid":  {"internal/route", "lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
-		"supervisor/internal/ingress/gauge":  {"autoscale", "lbconfig", "supervisor/peer", "supervisor/sample", "supervisor/state"},
-		"supervisor/internal/ingress/wake":   {"internal/ctxtime", "lbconfig", "supervisor/state"},
+		"supervisor/internal/ingress/avoid":    {"internal/route", "lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
+		"supervisor/internal/ingress/callback": nil,
+		"supervisor/internal/ingress/gauge": {
+			"autoscale", "lbconfig", "supervisor/internal/ingress/callback", "supervisor/peer", "supervisor/sample", "supervisor/state",
+		},
+		"supervisor/internal/ingress/wake":   {"internal/ctxtime", "lbconfig", "supervisor/internal/ingress/callback", "supervisor/state"},
 		"supervisor/internal/ingress/served": {"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/internal/ingress/routestats", "supervisor/state"},
 
 		"internal/route":                         {},

@@ -9,23 +9,14 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/callback"
 	"github.com/supervisord/supervisord/supervisor/peer"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Handler responds to nginx's queries, and passes other requests to next, which may be nil.
 func (g *Gauge) Handler(next http.Handler) http.Handler {
-	if next == nil {
-		next = http.NotFoundHandler()
-	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// The requests that nginx forwards from clients have a Host header.
-		if r.URL.Path != lbconfig.GaugePath || r.Host != "" {
-			next.ServeHTTP(w, r)
-			return
-		}
-		g.respond(w, r)
-	})
+	return callback.Handler(lbconfig.GaugePath, g.respond, next)
 }
 
 func (g *Gauge) respond(w http.ResponseWriter, r *http.Request) {

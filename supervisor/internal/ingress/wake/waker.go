@@ -17,6 +17,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/callback"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -139,16 +140,8 @@ func (w *Waker) propose(ctx context.Context) error {
 
 // Handler receives nginx's notifications, and passes other requests to next, which may be nil.
 func (w *Waker) Handler(next http.Handler) http.Handler {
-	if next == nil {
-		next = http.NotFoundHandler()
-	}
-	return http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		// The requests that nginx forwards from clients have a Host header.
-		if r.URL.Path != lbconfig.WakePath || r.Host != "" {
-			next.ServeHTTP(out, r)
-			return
-		}
+	return callback.Handler(lbconfig.WakePath, func(out http.ResponseWriter, _ *http.Request) {
 		w.notify()
 		out.WriteHeader(http.StatusNoContent)
-	})
+	}, next)
 }
