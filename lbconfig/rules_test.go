@@ -2,6 +2,7 @@ package lbconfig_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -24,7 +25,7 @@ var (
 // run is a generated workload, played through the Lua and through a plain twin. See testdata/sim.
 type run struct {
 	Seed int
-	// Group is "healthy" for a site below its capacity.
+	// Group is "healthy" for a site below its capacity, or "misleading" if such a site is measured as full.
 	Kind, Group string
 	// Limit is what limits an instance: "cpu", "accept", "declared" or "hidden".
 	Limit            string
@@ -49,6 +50,12 @@ func (r run) isWorse() bool {
 	return slices.ContainsFunc(r.Classes, func(c clientClass) bool { return c.Failed > c.Plain+max(2, c.Sent/200) })
 }
 
+// keepsInstances reports whether no instance fails its tests for so long that the daemon would replace it.
+func (r run) keepsInstances() bool {
+	const replacedAfter = 20
+	return !slices.ContainsFunc(slices.Collect(maps.Values(r.Avoided)), func(seconds float64) bool { return seconds >= replacedAfter })
+}
+
 // goodput returns the fraction of the capacity that was completed in some seconds.
 func (r run) goodput(seconds []float64) float64 {
 	sum := 0.0
@@ -68,32 +75,36 @@ func (r run) recovery() (int, bool) {
 	return 0, false
 }
 
+// play plays count seeds from first on, in steps.
+func play(ctx context.Context, luajit string, first, count, step int) ([]run, error) {
+	cmd := exec.CommandContext(ctx, luajit, "main.lua", fmt.Sprint(first), fmt.Sprint(count), fmt.Sprint(step))
+	cmd.Dir = "testdata/sim"
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s", err, out[max(0, len(out)-2000):])
+	}
+	runs, lines := make([]run, count), json.NewDecoder(bytes.NewReader(out))
+	for n := range runs {
+		if err := lines.Decode(&runs[n]); err != nil {
+			return nil, err
+		}
+	}
+	return runs, nil
+}
+
 func playRules(t *testing.T) []run {
-	luajit, processes := testenv.Tool(t, "luajit"), runtime.NumCPU()
-	runs := make([]run, *seedCount)
+	luajit, parts := testenv.Tool(t, "luajit"), make([][]run, runtime.NumCPU())
 	var all errgroup.Group
-	for n := range processes {
-		all.Go(func() error {
-			count := (len(runs) - n + processes - 1) / processes
-			cmd := exec.CommandContext(t.Context(), luajit, "main.lua", fmt.Sprint(*firstSeed+n), fmt.Sprint(count), fmt.Sprint(processes))
-			cmd.Dir = "testdata/sim"
-			out, err := cmd.CombinedOutput()
-			if err != nil {
-				return fmt.Errorf("%w: %s", err, out[max(0, len(out)-2000):])
-			}
-			lines := json.NewDecoder(bytes.NewReader(out))
-			for at := n; at < len(runs); at += processes {
-				if err := lines.Decode(&runs[at]); err != nil {
-					return err
-				}
-			}
-			return nil
+	for n := range parts {
+		all.Go(func() (err error) {
+			parts[n], err = play(t.Context(), luajit, *firstSeed+n, (*seedCount-n+len(parts)-1)/len(parts), len(parts))
+			return err
 		})
 	}
 	if err := all.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	return runs
+	return slices.Concat(parts...)
 }
 
 func where(runs []run, keep func(run) bool) []run {
@@ -132,18 +143,42 @@ func TestRules(t *testing.T) {
 	t.Run("never worse", func(t *testing.T) {
 		isNoWorse := func(r run) bool { return !r.isWorse() }
 		wantMost(t, "invariant: no worse below capacity", where(runs, func(r run) bool { return r.Group == "healthy" }), 1, isNoWorse)
+		wantMost(t, "no worse if measured as full", where(runs, func(r run) bool { return r.Group == "misleading" }), 0.95, isNoWorse)
 		wantMost(t, "no worse", runs, 0.99, isNoWorse)
 	})
 	t.Run("overload", func(t *testing.T) { checkOverloads(t, ofKind(runs, "overload")) })
 	t.Run("crawler", func(t *testing.T) { checkCrawlers(t, runs) })
 	t.Run("avoidance", func(t *testing.T) {
-		// The daemon replaces an instance that fails its tests for 20 s.
-		const replacedAfter = 20
 		wantMost(t, "the flaky instance is avoided", ofKind(runs, "flaky"), 1, func(r run) bool { return r.Avoided["1"] > 0 })
-		wantMost(t, "no good instance is replaced", where(runs, func(r run) bool { return r.Group != "troubled" }), 1, func(r run) bool {
-			return !slices.ContainsFunc(slices.Collect(maps.Values(r.Avoided)), func(seconds float64) bool { return seconds >= replacedAfter })
-		})
+		wantMost(t, "no good instance is replaced", where(runs, func(r run) bool { return r.Group != "troubled" }), 1, run.keepsInstances)
 	})
+}
+
+// TestRareWorkloads plays seeds that fail without a rule that the seeds of TestRules can do without. A change
+// of workloads.lua gives the seeds other meanings, so find new ones by removing these rules in turn.
+func TestRareWorkloads(t *testing.T) {
+	testenv.CI(t)
+	luajit := testenv.Tool(t, "luajit")
+	for seed, rule := range map[int]string{
+		1046: "a request is compared with its route on a sibling",
+		1378: "workers that are idle by chance end no limit",
+		1410: "slow routes are no witnesses of a crowd",
+		1520: "a new route learns its latency while some requests are late",
+		1871: "the limit of a crowd ends with its burst",
+		1955: "declared workers that were not the limit are distrusted",
+		2236: "a limit on trial has no leeway",
+		2452: "a route that has grown learns its latency quickly",
+		2924: "the end of a limit resets the count of clients that left",
+	} {
+		runs, err := play(t.Context(), luajit, seed, 1, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := runs[0]
+		if r.isWorse() || !r.keepsInstances() || (r.Kind == "overload" && r.goodput(r.Completed) < 0.8) {
+			t.Errorf("%s: %+v", rule, r)
+		}
+	}
 }
 
 func checkOverloads(t *testing.T, runs []run) {

@@ -6,6 +6,7 @@
 --
 -- Good requests would hide an instance that fails only now and then, so a second test looks at where a site's
 -- errors occur. An instance is flaky if it has nearly all of them, although it gets only its share of the requests.
+-- That does not hold if the site binds clients or keys to instances, so such a site has no second test.
 --
 -- supervisor/internal/ingress/avoid has the same tests for an nginx without Lua, and TestRulesAgree compares them.
 --
@@ -28,6 +29,8 @@ local FLAKY_WORTH = 0.25
 local LATE_FACTOR, LATE_EXCESS = 5, 0.5
 -- The seconds after which a late request counts as hanging.
 local HANGS_AFTER = 10
+-- The errors in a row with which a slow instance counts as failing.
+local FAILING = 3
 -- The seconds between the requests that test an avoided instance.
 local PAUSES = { 1, 3, 6, 12, 24, 30 }
 -- The seconds for which a test waits for a GET of a page, and for another client than those that failed.
@@ -58,9 +61,9 @@ typedef struct {
     double bad_at, struck_at, lasted, tests, hurt, symptom;
     double usual;          /* the siblings' latency before the avoidance */
     double clients[3];     /* the last bound clients with a bad request */
-    double responses, errors;
+    double responses, errors, errors_in_a_row;
     /* The errors since the instance last had only rare ones, and the counters before the first of them. */
-    struct { double credit, errors, from, site_from, others_errors_from, clients[3]; } flaky;
+    struct { double credit, errors, from, site_from, others_errors_from; } flaky;
     bool avoided, is_flaky;
 } supervisord_health;
 ]]
@@ -69,7 +72,7 @@ local uintptr = ffi.typeof("uintptr_t")
 local records
 
 function M.start()
-    records = ffi.cast("supervisord_health *", inflight.map("health 2", SIZE))
+    records = ffi.cast("supervisord_health *", inflight.map("health 3", SIZE))
 end
 
 -- record returns the record of an instance's published address.
@@ -227,6 +230,16 @@ local function take_out(site, s)
     schedule_test(h)
 end
 
+-- show records a symptom. A release has more time for a slow start than for errors, so a stray error does not replace that.
+local function show(h, symptom)
+    local is_stray = symptom == ERRORS and h.symptom == SLOW and h.errors_in_a_row < FAILING
+    -- Whether a late request is slow or hangs shows only later.
+    local may_hang = symptom == SLOW and h.symptom == HANGS
+    if h.hurt == 0 or not (is_stray or may_hang) then
+        h.symptom = symptom
+    end
+end
+
 -- strike counts a bad request against its instance.
 local function strike(attempt, symptom)
     local site, s = attempt.site, attempt.instance
@@ -243,10 +256,7 @@ local function strike(attempt, symptom)
         return
     end
     add_client(h, attempt.client)
-    -- Whether a late request is slow or hangs shows only later.
-    if symptom ~= SLOW or h.symptom ~= HANGS or h.hurt == 0 then
-        h.symptom = symptom
-    end
+    show(h, symptom)
     h.score = math.min(limit_of(s), h.score + weight)
     h.hurt, h.struck_at = h.hurt + 1, now()
     -- A stray error of an instance that is recovering proves nothing.
@@ -312,10 +322,6 @@ end
 local function check_flaky(attempt)
     local site, s = attempt.site, attempt.instance
     local h = s.health
-    if has_failed_for(h.flaky, attempt.client) then
-        return
-    end
-    add_client(h.flaky, attempt.client)
     if flaky_score(site, h) >= FLAKY_LIMIT and h.since == 0 and #siblings(site, s, in_service) > 0 then
         h.is_flaky, h.symptom, h.score = true, ERRORS, limit_of(s)
         h.hurt, h.struck_at, h.flaky.credit = h.flaky.errors, now(), 0
@@ -331,7 +337,9 @@ local function on_error(attempt)
         return acquit(attempt.checks.health)
     end
     strike(attempt, ERRORS)
-    check_flaky(attempt)
+    if not attempt.client then
+        check_flaky(attempt)
+    end
     if h.score > 0 and not attempt.client then
         h.route, h.sender = current_route(), M.current_client()
     end
@@ -368,11 +376,12 @@ function M.answered(attempt, status)
     local h = attempt.instance.health
     h.responses = h.responses + 1
     h.errors = h.errors + (status >= 500 and 1 or 0)
+    h.errors_in_a_row = status >= 500 and h.errors_in_a_row + 1 or 0
     if not attempt.site.avoids then
         return
     elseif status >= 500 then
         if attempt.late then
-            h.symptom = status == ngx.HTTP_GATEWAY_TIMEOUT and HANGS or ERRORS
+            show(h, status == ngx.HTTP_GATEWAY_TIMEOUT and HANGS or ERRORS)
         else
             on_error(attempt)
         end
@@ -477,9 +486,8 @@ local function instead_of(site, s, client)
         return s
     end
     -- If nginx cannot hold the excess, losing it is better than a queue in which every request times out.
-    -- A flaky instance even serves most of it.
     local overloaded = inflight.count(other.counter) >= QUEUE and other.health.latency > 2 * h.usual + LATE_EXCESS
-    return overloaded and (h.is_flaky or ngx.var.supervisord_queue == "") and s or other
+    return overloaded and ngx.var.supervisord_queue == "" and s or other
 end
 
 -- current_client returns a hash of the client's address. An IPv6 /64 network counts as one client.

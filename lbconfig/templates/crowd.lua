@@ -48,8 +48,8 @@ function M.unanswered(c, now, began, route)
     end
 end
 
-function M.arrived(c, now, route, has_grown, is_full)
-    if route.responses > 0 and (route.is_slow or is_full) then
+function M.arrived(c, now, route, has_grown)
+    if route.responses > 0 and route.is_slow then
         route.is_slow = route.latency > slow_from(c)
     end
     if has_grown and route.is_slow then
@@ -63,7 +63,7 @@ function M.late(c, now, level, most_are_late)
     if c.limit == 0 and is_crowded and not c.was_useless then
         c.limit, c.cut_at = math.max(1, CUT * c.proven), 0
     end
-    if c.limit > 0 and (level > CUT * c.proven or c.cut_at > 0) then
+    if c.limit > 0 then
         c.limit, c.late_at = math.max(1, math.min(c.limit, CUT * level)), now
         if c.cut_at == 0 then
             c.cut_at, c.cut_latency, c.misses = now, 0, 0
@@ -71,13 +71,14 @@ function M.late(c, now, level, most_are_late)
     end
 end
 
--- in_time records another request that has met its goal. is_quick is set if it has hardly waited.
-function M.in_time(c, now, began, level, is_quick)
+-- in_time records another request that has met its goal. is_quick is set if it has hardly waited. While
+-- most are late, one that is in time by chance does not show that the limit works.
+function M.in_time(c, now, began, level, is_quick, most_are_late)
     learn_latency(c, now - began)
     c.in_time_began = math.max(c.in_time_began, began)
-    c.cut_at = began > c.cut_at and 0 or c.cut_at
+    c.cut_at = began > c.cut_at and not most_are_late and 0 or c.cut_at
     c.proven, c.proven_at = math.max(level, c.proven * math.exp((c.proven_at - now) / MEMORY)), now
-    c.has_worked = c.limit > 0 and (c.has_worked or is_quick)
+    c.has_worked = c.limit > 0 and (c.has_worked or is_quick and not most_are_late)
     local may_rise = now - c.late_at > MEMORY or level > c.limit + 1
     if c.limit > 0 and is_quick and may_rise then
         c.limit = math.max(c.limit, RISE * level + 1)

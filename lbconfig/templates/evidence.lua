@@ -10,15 +10,11 @@ local M = { QUEUE = 1, CPU = 2, WORKERS = 3, LOSS = 4 }
 
 -- The measurements in a row that must find the instances full, and the seconds for which they are valid.
 local IN_A_ROW, FRESH = 3, 1.5
--- The same number if no response has been late. A busy site is full now and then, also during an outage.
-local IN_AN_OUTAGE = 8
 -- The seconds of a full CPU after which requests in time show that something else uses that CPU.
 local BACKGROUND = 8
 -- The range of the declared workers' utilization in which they are the limit.
 local LEAST_BUSY, MOST_BUSY = 0.75, 1.6
--- The seconds for which more work than that shows that in_flight is only a threshold for scaling.
-local THRESHOLD_FOR = 300
--- The factor by which requests must exceed what those workers can serve.
+-- The factor by which requests must exceed their usual rate, and what those workers can serve.
 local OUTRUN = 1.2
 -- The factor by which requests outrun the responses in a surge, and the responses per second below which that is chance.
 local SURGE, SURGE_RATE = 1.5, 5
@@ -28,20 +24,24 @@ local CHANCE = 1.5
 local LOSING, DESERTED = 0.5, 0.75
 -- The number of clients over which that fraction is averaged.
 local LEAVING_MEMORY = 16
+-- A limit costs throughput if it leaves less than this fraction, and this many times the square root less.
+local COLLAPSE, COLLAPSE_CHANCE = 0.5, 2
+-- The seconds over which the usual rate is averaged.
+local RATE_MEMORY = 30
 -- The late responses that precede such a loss if its cause is a queue. An outage has none.
 local SLOWED = 6
--- A client that is served after this range of multiples of the others' patience shows that those are
--- merely impatient. That holds for PATIENT_FOR seconds, or until the latency outgrows the range.
-local PATIENT_FROM, PATIENT_TO, PATIENT_FOR = 1.2, 2, 30
+-- The multiple of the time after which clients leave from which a client counts as patient.
+local PATIENT = 1.2
 
 ffi.cdef [[
 typedef struct {
     double measured_at, full, full_since, in_a_row; /* full is the latest result, which in_a_row measurements had */
     double queued_at, short_at, shorts;             /* shorts counts the latest measurements that were evidence */
-    double exceeded_at;
     double busy, offered, site_responses;           /* all hosts' rates; see M.measured */
+    double unlimited_responses;                     /* site_responses when the limit started */
     double at, responses, work, offered_work;       /* this host's rates of about the last second, as of a time */
-    double leaving, patience, patient_at, patient_for;
+    double usual_count, usual_span, arrived_at;     /* an instance's requests and the seconds while the site was calm */
+    double leaving, patience;
     double slowed;                                  /* the late responses before clients gave up */
     bool is_background;
 } supervisord_evidence;
@@ -56,9 +56,15 @@ local function age(e, now)
 end
 
 -- arrived and answered record a request and a response. The work is the seconds that the request usually takes.
-function M.arrived(e, now, work)
+-- share is the part of the request that falls to one instance.
+function M.arrived(e, now, work, share, is_calm)
     age(e, now)
-    e.offered_work = e.offered_work + work
+    if is_calm then
+        local gap = e.arrived_at > 0 and math.min(now - e.arrived_at, RATE_MEMORY) or 1
+        local kept = 1 - gap / RATE_MEMORY
+        e.usual_count, e.usual_span = kept * e.usual_count + share, kept * e.usual_span + gap
+    end
+    e.offered_work, e.arrived_at = e.offered_work + work, now
 end
 
 function M.answered(e, now, work, is_late)
@@ -75,6 +81,12 @@ function M.rates(e, now)
     return e.responses, e.work, e.offered_work
 end
 
+-- throughput returns the responses per second that each of some instances can give to this host at least.
+function M.throughput(e, now, instances)
+    age(e, now)
+    return math.max(e.responses / instances, e.usual_count / e.usual_span)
+end
+
 local RESULTS = { no = 0, queue = M.QUEUE, cpu = M.CPU }
 
 -- measured records a measurement of the daemon. Its field full is "queue", "cpu" or "no". responses is the sum of
@@ -87,7 +99,6 @@ function M.measured(e, now, measurement, is_calm)
     e.in_a_row = now - e.measured_at < FRESH and e.in_a_row + 1 or 1
     e.measured_at = now
     e.busy, e.offered, e.site_responses = measurement.busy, measurement.offered, measurement.responses
-    e.exceeded_at = is_calm and e.busy > MOST_BUSY and now or e.exceeded_at
     e.full_since = is_calm and e.full_since or now
     if full == M.CPU and now - e.full_since > BACKGROUND then
         e.is_background = true
@@ -96,9 +107,8 @@ function M.measured(e, now, measurement, is_calm)
     end
     local is_short = full == M.QUEUE or (full == M.CPU and not e.is_background)
     e.shorts = is_short and e.shorts + 1 or 0
-    local needed = e.slowed > 0 and IN_A_ROW or IN_AN_OUTAGE
-    e.short_at = e.shorts >= needed and now or e.short_at
-    e.queued_at = full == M.QUEUE and e.in_a_row >= needed and now or e.queued_at
+    e.short_at = e.shorts >= IN_A_ROW and now or e.short_at
+    e.queued_at = full == M.QUEUE and e.in_a_row >= IN_A_ROW and now or e.queued_at
 end
 
 function M.is_queued(e, now)
@@ -111,16 +121,25 @@ function M.ended(e, has_left)
     e.leaving = e.leaving + ((has_left and 1 or 1e-12) - e.leaving) / LEAVING_MEMORY
 end
 
--- left and served record how long a client has waited for an instance whose requests have no limit.
+-- left records how long a client has waited for an instance whose requests have no limit.
 function M.left(e, seconds)
-    e.patience = seconds
-    e.patient_at = seconds < e.patient_for and e.patient_at or 0
+    e.patience = math.max(seconds, e.patience - e.patience / LEAVING_MEMORY)
 end
 
-function M.served(e, now, seconds)
-    if seconds > PATIENT_FROM * e.patience then
-        e.patient_at, e.patient_for = seconds < PATIENT_TO * e.patience and now or 0, seconds
-    end
+-- is_patient reports whether a client that has waited for some seconds is more patient than those that left.
+function M.is_patient(e, seconds)
+    return seconds > PATIENT * e.patience
+end
+
+-- limited records that a limit starts.
+function M.limited(e)
+    e.unlimited_responses = e.site_responses
+end
+
+-- has_lost_throughput reports whether all hosts get far fewer responses than before the limit, also allowing for chance.
+function M.has_lost_throughput(e)
+    local before = e.unlimited_responses
+    return e.site_responses < math.min(COLLAPSE * before, before - COLLAPSE_CHANCE * math.sqrt(before))
 end
 
 -- calmed records that requests are in time again.
@@ -134,11 +153,11 @@ function M.is_losing(e)
 end
 
 local function utilization(e, now)
-    return now - e.measured_at < FRESH and now - e.exceeded_at > THRESHOLD_FOR and e.busy or 0
+    return now - e.measured_at < FRESH and e.busy or 0
 end
 
-local function loses_clients(e, now, fraction)
-    return e.slowed >= SLOWED and e.leaving > fraction and now - e.patient_at > PATIENT_FOR
+local function loses_clients(e, fraction)
+    return e.slowed >= SLOWED and e.leaving > fraction
 end
 
 -- is_outrun reports whether requests arrive much faster than they are served.
@@ -146,26 +165,31 @@ function M.is_outrun(e)
     return e.offered_work > SURGE * e.work and e.responses > SURGE_RATE
 end
 
--- find returns the evidence that a site is full, or nil. With certain_only, it ignores CPU and WORKERS.
--- WORKERS requires all_are_late, because a queue for workers lets no request pass.
-function M.find(e, now, certain_only, all_are_late)
+local function has_risen(e, rate, instances)
+    local usual = instances * e.usual_count / e.usual_span
+    return rate > OUTRUN * usual + math.sqrt(usual)
+end
+
+-- find returns the evidence that a site is full, or nil. CPU and WORKERS can have other causes than requests, so
+-- they need more requests per second than is usual for the instances in service. If rate is false, they do not count.
+function M.find(e, now, rate, instances)
     if M.is_queued(e, now) then
         return M.QUEUE
-    elseif loses_clients(e, now, DESERTED) then
+    elseif loses_clients(e, DESERTED) then
         return M.LOSS
-    elseif certain_only then
+    elseif not rate or not has_risen(e, rate, instances) then
         return nil
     elseif now - e.short_at < FRESH then
         return M.CPU
     end
     local busy = utilization(e, now)
     local are_busy = busy > LEAST_BUSY and busy < MOST_BUSY
-    return all_are_late and are_busy and e.offered > OUTRUN * math.max(1, busy) and M.WORKERS or nil
+    return are_busy and e.offered > OUTRUN * math.max(1, busy) and M.WORKERS or nil
 end
 
 -- lasts reports whether a site that was found full for a reason is still full, now that its requests are limited.
 function M.lasts(e, now, reason)
-    if loses_clients(e, now, LOSING) then
+    if loses_clients(e, LOSING) then
         return true
     elseif reason == M.WORKERS then
         local busy = utilization(e, now)

@@ -3,6 +3,8 @@
 -- The limit rises while requests meet their goals and falls while they miss them, so the instances always
 -- have work. It is adjusted after each round of requests. Each host finds its own limit from the latency
 -- that all hosts cause, so hosts need not coordinate.
+--
+-- A new limit is on trial: if its requests miss their goals although few are ahead of them, the delay was no queue.
 local ffi = require "ffi"
 local M = {}
 
@@ -10,21 +12,19 @@ local M = {}
 local ROUND, ROUND_SECONDS = 6, 0.25
 -- The fraction of a round's requests for which it waits, and the multiple of its goal after which a request is overdue.
 local AWAITED, OVERDUE = 0.9, 2
+-- A trial does not wait for a late request, and assumes that it takes this multiple of its goal.
+local ASSUMED = 1.5
 -- The multiple of the goal after which a round has lost requests, as it does if a worker is killed.
 local LOST = 10
 -- The fraction of the goal at which a cut aims.
 local AIM = 0.7
--- The first rise after a cut. Each further rise is twice as large. Far below the aim, the limit may even double.
-local FIRST_STEP, MOST_RISE = 0.5, 2
--- The factor by which the limit rises with each measurement that finds capacity to spare.
-local SPARE = 1.25
+-- The range of the factor by which the limit rises. STEP is added, which gives the hosts equal shares over time.
+local LEAST_RISE, MOST_RISE, STEP = 1.25, 2, 0.5
 
 ffi.cdef [[
 typedef struct {
-    double value; /* 0 while there is no limit */
-    double step;
-    double stretch; /* the factor for the goals, if even one request at a time misses them */
-    bool has_worked, is_doubtful;
+    double value;    /* 0 while there is no limit */
+    bool has_worked; /* the trial is over */
     struct { double from, first_at, sent, ended, count, depth, ratio; } round;
 } supervisord_limit;
 ]]
@@ -36,11 +36,9 @@ function M.restart_round(l, now)
     round.count, round.depth, round.ratio = 0, 0, 0
 end
 
--- start starts with the limit at which an instance with a throughput meets a goal. If is_doubtful, the
--- first round can show that the limit is useless.
-function M.start(l, now, throughput, goal, is_doubtful)
-    l.value, l.step, l.stretch = math.max(1, AIM * goal * throughput), FIRST_STEP, 1
-    l.has_worked, l.is_doubtful = false, is_doubtful
+-- start starts with the limit at which an instance with a throughput meets a goal.
+function M.start(l, now, throughput, goal)
+    l.value, l.has_worked = math.max(1, AIM * goal * throughput), false
     M.restart_round(l, now)
 end
 
@@ -53,7 +51,7 @@ function M.join(l, now, instances, goal)
     local round = l.round
     -- A round ends only with one of its requests, so it needs another if all have ended.
     if is_round_full(l, now, instances) and round.ended < AWAITED * round.sent then
-        if now - round.first_at < LOST * goal * l.stretch then
+        if now - round.first_at < LOST * goal then
             return nil
         end
         M.restart_round(l, now)
@@ -65,49 +63,45 @@ end
 
 -- is_overdue reports whether a round should stop waiting for a request. ratio is its latency as a multiple of its goal.
 function M.is_overdue(l, ratio)
-    return ratio > OVERDUE * l.stretch
+    return ratio > (l.has_worked and OVERDUE or 1)
 end
 
 function M.has_spare_capacity(l)
-    l.value = SPARE * l.value + 1
+    l.value = LEAST_RISE * l.value + 1
 end
 
--- adjust returns false if the limit is useless, because requests are overdue although few were ahead of them.
-local function adjust(l, depth, ratio, is_binding)
+-- adjust returns "met" or "missed", or "useless" if requests are late although few were ahead of them.
+local function adjust(l, depth, ratio)
+    local used = math.min(l.value, depth)
     if ratio <= 1 then
-        l.has_worked, l.is_doubtful = true, false
-        if is_binding then
-            l.value = math.max(l.value + l.step, math.min(l.value, depth) * math.min(MOST_RISE, AIM / ratio))
-            l.step = math.min(2 * l.step, l.value)
-        end
-    elseif (l.is_doubtful or l.stretch > 1) and ratio >= OVERDUE and depth <= l.value + 1 then
-        return false
-    elseif l.value > 1 then
-        l.value, l.step = math.max(1, math.min(l.value, depth) * AIM / ratio), FIRST_STEP
-    elseif depth <= 2 then
-        l.stretch = l.stretch * ratio / AIM
+        l.has_worked = true
+        l.value = math.max(l.value, used * math.min(MOST_RISE, math.max(LEAST_RISE, AIM / ratio)) + STEP)
+        return "met"
+    elseif not l.has_worked and depth <= l.value + 1 then
+        return "useless"
     end
-    return true
+    l.value = math.max(1, used * AIM / ratio)
+    return "missed"
 end
 
 -- record records a request of a round, whose ratio is nil if it shows nothing. depth is the number of requests
--- that its instance had, and is_binding is whether requests wait. It returns false if the limit is useless.
-function M.record(l, now, instances, round_from, depth, ratio, is_binding)
+-- that its instance had. If that ends the round, it returns the result of adjust.
+function M.record(l, now, instances, round_from, depth, ratio)
     local round = l.round
     if round_from ~= round.from then
-        return true
+        return nil
     end
     round.ended = round.ended + 1
     if ratio then
+        ratio = not l.has_worked and ratio > 1 and math.max(ratio, ASSUMED) or ratio
         round.count, round.depth, round.ratio = round.count + 1, round.depth + depth, round.ratio + ratio
     end
     if not is_round_full(l, now, instances) or round.ended < AWAITED * round.sent then
-        return true
+        return nil
     end
     local count, mean_depth, mean_ratio = round.count, round.depth / round.count, round.ratio / round.count
     M.restart_round(l, now)
-    l.stretch = mean_ratio <= AIM and 1 or l.stretch
-    return count == 0 or adjust(l, mean_depth, mean_ratio / l.stretch, is_binding)
+    return count > 0 and adjust(l, mean_depth, mean_ratio) or nil
 end
 
 return M

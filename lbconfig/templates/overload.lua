@@ -19,8 +19,10 @@ local M = {}
 local GOAL_FACTOR, GOAL_EXCESS, QUICK_EXCESS = 1.5, 0.5, 0.15
 -- The number of a route's first responses whose mean is its usual latency, and the seconds over which it then adapts.
 local FIRST_RESPONSES, LATENCY_MEMORY = 16, 600
--- The fractions of late requests that count as most, half, some and none, and the number of requests in them.
-local MOST, HALF, SOME, NONE, LATE_MEMORY = 0.75, 0.5, 0.125, 0.01, 4
+-- The fractions of late requests that count as all, most and so on, and the number of requests in them.
+local ALL, MOST, HALF, SOME, NONE, LATE_MEMORY = 0.95, 0.75, 0.5, 0.125, 0.01, 4
+-- The fraction that counts as all over a larger number of requests.
+local NEARLY_ALL, LATELY_MEMORY = 0.85, 32
 -- The seconds for which a kind of request counts as present after the latest one.
 local PRESENT = 3
 -- A request is a long poll once its instance has responded to one that it got this many seconds later.
@@ -43,8 +45,9 @@ typedef struct {
     supervisord_limit limit;
     supervisord_crowd crowd;
     double late, others_late;   /* the fractions of late requests: of all, and of the groups that have not grown */
+    double late_lately;         /* the first of these over more requests */
     double others_at, grown_at; /* the times of the latest request of each kind */
-    double reason, limited_at, ended_at, answered_at;
+    double reason, first_backlog, limited_at, ended_at, answered_at;
     double in_time_at, useless_at;
     double usual_work;          /* the mean usual latency of the groups that have not grown */
     bool has_ghosts;            /* the instances still work on requests whose clients have left */
@@ -57,7 +60,7 @@ local records
 
 function M.start()
     groups.start()
-    records = ffi.cast("supervisord_load *", inflight.map("load 2", ffi.sizeof("supervisord_load")))
+    records = ffi.cast("supervisord_load *", inflight.map("load 3", ffi.sizeof("supervisord_load")))
 end
 
 function M.record(name)
@@ -67,17 +70,6 @@ end
 -- depth returns the number of requests that have a slot of an instance.
 function M.depth(s)
     return inflight.count(s.slots) + inflight.count(s.grown_slots)
-end
-
--- level returns the number of slots that the groups that have grown have in a site, or 0 if there is no such group.
-function M.level(site, now)
-    local sum = 0
-    if now - site.load.grown_at < PRESENT or M.is_limited(site.load) then
-        for _, s in ipairs(site.members) do
-            sum = sum + inflight.count(s.grown_slots)
-        end
-    end
-    return sum
 end
 
 function M.is_limited(q)
@@ -93,6 +85,17 @@ function M.has_grown_group(q, now)
     return now - q.grown_at < PRESENT
 end
 
+-- level returns the number of slots that the groups that have grown have in a site, or 0 if there is no such group.
+function M.level(site, now)
+    local sum = 0
+    if M.has_grown_group(site.load, now) or M.is_limited(site.load) then
+        for _, s in ipairs(site.members) do
+            sum = sum + inflight.count(s.grown_slots)
+        end
+    end
+    return sum
+end
+
 local function goal_of(attempt)
     return GOAL_FACTOR * attempt.route.latency + GOAL_EXCESS
 end
@@ -101,19 +104,36 @@ local function others_are_in_time(q, now)
     return now - q.others_at < PRESENT and q.others_late < HALF
 end
 
-local function leeway(q, now)
-    if evidence.is_losing(q.evidence) or q.crowd.limit > 0 or now - q.held_at > BINDING then
+local function leeway(q)
+    if not q.limit.has_worked or evidence.is_losing(q.evidence) or q.crowd.limit > 0 then
         return 1
     end
     return math.min(MOST_LEEWAY, 1 + q.wait / WAIT_SCALE)
 end
 
+local function backlog(site)
+    local sum = 0
+    for _, s in ipairs(site.members) do
+        sum = sum + M.depth(s)
+    end
+    return sum
+end
+
+local function in_service(site)
+    local count = 0
+    for _, s in ipairs(site.servers) do
+        count = count + (s.health.avoided and 0 or 1)
+    end
+    return count
+end
+
 local function start_limit(attempt, now, reason)
     local q = attempt.site.load
-    q.reason, q.has_ghosts = reason, evidence.is_losing(q.evidence)
+    q.reason, q.first_backlog = reason, backlog(attempt.site)
     q.limited_at, q.ended_at, q.held_at = now, now, now
-    local throughput = evidence.rates(q.evidence, now) / #attempt.site.members
-    limit.start(q.limit, now, throughput, goal_of(attempt), reason == evidence.LOSS)
+    evidence.limited(q.evidence)
+    local throughput = evidence.throughput(q.evidence, now, #attempt.site.members)
+    limit.start(q.limit, now, throughput, goal_of(attempt))
 end
 
 local function end_limit(q, now, was_useless)
@@ -121,15 +141,20 @@ local function end_limit(q, now, was_useless)
     q.has_ghosts, q.useless_at = false, was_useless and now or q.useless_at
 end
 
-local function average_late(fraction, is_late)
+local function average_late(fraction, is_late, memory)
     -- The addend prevents denormal numbers, which are slow.
-    return fraction + ((is_late and 1 or 1e-12) - fraction) / LATE_MEMORY
+    return fraction + ((is_late and 1 or 1e-12) - fraction) / memory
+end
+
+-- are_all_late reports whether hardly any request passes. A slow dependency with a wide spread lets many pass.
+local function are_all_late(q, now)
+    return q.late_lately > NEARLY_ALL or (q.late > ALL and now - q.in_time_at > GOAL_EXCESS)
 end
 
 local function judge_other(attempt, now, is_late)
     local q = attempt.site.load
     q.usual_work = q.usual_work + (attempt.route.latency - q.usual_work) / FIRST_RESPONSES
-    q.others_late, q.others_at = average_late(q.others_late, is_late), now
+    q.others_late, q.others_at = average_late(q.others_late, is_late, LATE_MEMORY), now
     if is_late then
         q.grown_held_at = q.crowd.limit == 0 and now or q.grown_held_at
         crowd.late(q.crowd, now, attempt.level, q.others_late > HALF)
@@ -142,7 +167,8 @@ end
 local function judge(attempt, now, is_late)
     local q = attempt.site.load
     attempt.is_judged = true
-    q.late, q.in_time_at = average_late(q.late, is_late), is_late and q.in_time_at or now
+    q.late, q.in_time_at = average_late(q.late, is_late, LATE_MEMORY), is_late and q.in_time_at or now
+    q.late_lately = average_late(q.late_lately, is_late, LATELY_MEMORY)
     if q.late < NONE and q.limit.value == 0 then
         evidence.calmed(q.evidence)
     end
@@ -150,7 +176,8 @@ local function judge(attempt, now, is_late)
         judge_other(attempt, now, is_late)
     end
     if is_late and q.late > MOST and q.limit.value == 0 and not others_are_in_time(q, now) then
-        local reason = evidence.find(q.evidence, now, now - q.useless_at < DISTRUST, now - q.in_time_at > GOAL_EXCESS)
+        local is_plausible = now - q.useless_at > DISTRUST and are_all_late(q, now)
+        local reason = evidence.find(q.evidence, now, is_plausible and groups.rate(q.traffic), in_service(attempt.site))
         if reason then
             start_limit(attempt, now, reason)
         end
@@ -168,25 +195,31 @@ local function end_in_round(attempt, now, is_witness)
         return
     end
     attempt.round = false
-    local depth, ratio = attempt.depth / attempt.leeway, is_witness and not q.has_ghosts and ratio_of(attempt, now) or nil
-    local is_useful = limit.record(q.limit, now, #attempt.site.members, round, depth, ratio, now - q.held_at < BINDING)
-    if not is_useful and not evidence.is_queued(q.evidence, now) then
+    local ratio = ratio_of(attempt, now)
+    local is_late_alone = attempt.cause and ratio > 1 and others_are_in_time(q, now)
+    local counts = is_witness and not is_late_alone
+    local result = limit.record(q.limit, now, #attempt.site.members, round, attempt.depth / attempt.leeway, counts and ratio or nil)
+    local is_useless = result == "useless" or (result == "missed" and evidence.has_lost_throughput(q.evidence))
+    if is_useless and not evidence.is_queued(q.evidence, now) then
         end_limit(q, now, true)
     end
 end
 
--- learn updates a route's usual latency. It must not absorb a queue, so it adapts slowly unless other requests
--- show that there is none.
+-- learn updates a route's usual latency. It must not absorb a queue, so it pauses while requests are late,
+-- unless the other requests show that there is none.
 local function learn(attempt, took)
     local q, route = attempt.site.load, attempt.route
     route.responses = route.responses + 1
-    local is_new = route.responses == 1 or (route.responses <= FIRST_RESPONSES and q.late < MOST)
-    if is_new or (attempt.cause == "route" and q.others_late < SOME and not M.is_limited(q)) then
-        route.latency = route.latency + (took - route.latency) / math.min(route.responses, FIRST_RESPONSES)
-    elseif took < route.latency or not M.is_limited(q) then
-        local weight = 1 / math.max(FIRST_RESPONSES, LATENCY_MEMORY * groups.rate(route))
-        route.latency = route.latency + (math.min(took, goal_of(attempt)) - route.latency) * weight
+    local is_new = route.responses <= FIRST_RESPONSES
+    local memory = math.max(FIRST_RESPONSES, LATENCY_MEMORY * groups.rate(route))
+    if attempt.cause == "route" and q.others_late < SOME and not M.is_limited(q) then
+        memory = FIRST_RESPONSES
+    elseif route.responses > 1 and (q.late > (is_new and MOST or SOME) or M.is_limited(q)) then
+        return
+    elseif not is_new then
+        took = math.min(took, goal_of(attempt))
     end
+    route.latency = route.latency + (took - route.latency) / math.min(route.responses, memory)
 end
 
 -- work_of returns the seconds for which a request usually needs a worker. A route that has grown may spend
@@ -196,12 +229,14 @@ local function work_of(q, route, cause)
 end
 
 -- arrived counts a new request, and returns the result of groups.cause.
-function M.arrived(q, now, route, client)
-    groups.count(q.traffic, route, client, now, not M.is_calm(q))
+function M.arrived(site, now, route, client)
+    local q = site.load
+    local is_calm = M.is_calm(q)
+    groups.count(q.traffic, route, client, now, not is_calm)
     local cause = groups.cause(q.traffic, route, client)
     q.grown_at = cause and now or q.grown_at
-    evidence.arrived(q.evidence, now, work_of(q, route, cause))
-    crowd.arrived(q.crowd, now, route, cause, q.limit.value > 0)
+    evidence.arrived(q.evidence, now, work_of(q, route, cause), 1 / #site.servers, is_calm)
+    crowd.arrived(q.crowd, now, route, cause)
     return cause
 end
 
@@ -212,7 +247,7 @@ function M.sent(attempt)
     local q = site.load
     attempt.is_judged, attempt.round, attempt.level = false, false, M.level(site, attempt.began)
     if q.limit.value > 0 and not q.has_ghosts and attempt.route.responses > 0 then
-        attempt.depth, attempt.leeway = M.depth(attempt.instance), leeway(q, attempt.began)
+        attempt.depth, attempt.leeway = M.depth(attempt.instance), leeway(q)
         attempt.round = limit.join(q.limit, attempt.began, #site.members, goal_of(attempt) * attempt.leeway) or false
     end
 end
@@ -224,11 +259,11 @@ end
 
 local function inform_crowd(attempt, now, is_late)
     local c = attempt.site.load.crowd
-    if is_late and not evidence.is_losing(attempt.site.load.evidence) then
+    if is_late then
         crowd.answered_late(c, now, attempt.began, attempt.level)
-    elseif not is_late then
+    else
         local is_quick = now - attempt.began < GOAL_FACTOR * attempt.route.latency + QUICK_EXCESS
-        crowd.in_time(c, now, attempt.began, attempt.level, is_quick)
+        crowd.in_time(c, now, attempt.began, attempt.level, is_quick, attempt.site.load.others_late > HALF)
     end
 end
 
@@ -248,9 +283,6 @@ function M.answered(attempt, now, may_bypass)
     if not attempt.has_passed and not (attempt.cause and is_unlimited(attempt)) then
         evidence.ended(q.evidence, false)
     end
-    if not attempt.cause and is_unlimited(attempt) then
-        evidence.served(q.evidence, now, took)
-    end
     if route.responses > 0 and attempt.has_slot then
         if not attempt.is_judged then
             judge(attempt, now, is_late)
@@ -259,9 +291,9 @@ function M.answered(attempt, now, may_bypass)
             inform_crowd(attempt, now, is_late)
         end
     end
-    end_in_round(attempt, now, not (is_late and attempt.cause and others_are_in_time(q, now)))
-    -- Workers take requests in order, so the ghosts are gone once a later request is answered. They share a CPU with it.
-    if q.has_ghosts and not is_unlimited(attempt) and not (is_late and q.reason == evidence.CPU) then
+    end_in_round(attempt, now, true)
+    -- Workers take requests in order, so the ghosts are gone once a later request is answered.
+    if q.has_ghosts and not is_unlimited(attempt) then
         q.has_ghosts = false
         limit.restart_round(q.limit, now)
     end
@@ -280,9 +312,9 @@ function M.abandoned(attempt, now)
             evidence.left(q.evidence, now - attempt.began)
         end
         q.has_ghosts = q.limit.value > 0 and (q.has_ghosts or attempt.is_judged)
-    end
-    if attempt.is_judged then
-        judge(attempt, now, true)
+    elseif q.limit.has_worked and not attempt.has_passed and evidence.is_losing(q.evidence) then
+        -- The clients of the oldest held requests leave just after their release.
+        q.has_ghosts = true
     end
     end_in_round(attempt, now, attempt.is_judged)
 end
@@ -326,15 +358,30 @@ function M.measured(q, now, measurement)
     end
 end
 
+-- fails_trial reports whether the throughput falls with the backlog from before the limit. It would not in a queue.
+local function fails_trial(site)
+    local q = site.load
+    local is_draining = not q.limit.has_worked and not evidence.is_losing(q.evidence)
+    return is_draining and evidence.has_lost_throughput(q.evidence) and backlog(site) < HALF * q.first_backlog
+end
+
 local function review_limit(site, now)
     local q = site.load
     -- If nothing ends, the requests in the instances may be waiting for the held ones.
     local is_stuck = now - q.ended_at > SILENT and not (q.has_ghosts or q.limit.has_worked or evidence.is_queued(q.evidence, now))
     if now - q.held_at > CALM then
         end_limit(q, now, false)
+    elseif fails_trial(site) and not evidence.is_queued(q.evidence, now) then
+        end_limit(q, now, true)
     elseif is_stuck or not evidence.lasts(q.evidence, now, q.reason) then
-        end_limit(q, now, is_stuck or q.reason == evidence.WORKERS and now - q.held_at < BINDING)
+        end_limit(q, now, is_stuck or q.reason == evidence.WORKERS)
     end
+end
+
+-- must_release reports whether a held request goes regardless of the limit. If the limit rests only on
+-- clients that left, a client that is more patient than those must not pay for it.
+function M.must_release(q, waited)
+    return q.limit.value > 0 and q.reason == evidence.LOSS and evidence.is_patient(q.evidence, waited)
 end
 
 -- limits returns the number of requests that each instance of a site may have, and the level that the groups
@@ -349,7 +396,7 @@ function M.limits(site, now)
     if is_over or now - q.grown_held_at > CALM then
         q.crowd.limit = 0
     end
-    local most = q.limit.value > 0 and math.floor(q.limit.value * leeway(q, now) + 1 / 2) or math.huge
+    local most = q.limit.value > 0 and math.floor(q.limit.value * leeway(q) + 1 / 2) or math.huge
     return most, q.crowd.limit > 0 and math.floor(q.crowd.limit) or math.huge
 end
 

@@ -23,8 +23,6 @@ local PER_SITE, PER_WORKER = 2048, 3072
 local POLL = 0.005
 -- The seconds by which the order among workers may be off, and for which a worker's claim lasts.
 local SLACK, CLAIM = 0.1, 0.05
--- The seconds without a request of a group that has grown after which its burst is over.
-local BURST_OVER = 1
 -- The seconds for which the report names a group after its latest request was held.
 local NAMED = 10
 -- The size of a request body that counts as an upload.
@@ -59,7 +57,7 @@ function M.classify(site, is_retry)
     if is_retry or was_held then
         request.cause = groups.cause(q.traffic, route, client)
     else
-        request.cause = overload.arrived(q, now(), route, client)
+        request.cause = overload.arrived(site, now(), route, client)
     end
     request.route, request.has_passed = route, was_held
     return request
@@ -70,12 +68,16 @@ local function newest_first(site)
 end
 
 local function others_first(site)
-    local q = site.load
-    return now() - q.grown_at < BURST_OVER or (newest_first(site) and overload.has_grown_group(q, now()))
+    return overload.has_grown_group(site.load, now())
 end
 
-local function takes_excess(s)
-    return avoid.is_free(s) and not s.canary
+-- share_of returns the fraction of the limit that an instance may fill with the others' excess.
+local function share_of(site, s)
+    local stable = site.groups.server
+    if not avoid.is_free(s) then
+        return 0
+    end
+    return s.canary and stable.total > 0 and math.min(1, s.weight * #stable.servers / stable.total) or 1
 end
 
 -- occupied returns the slots of an instance that count for a request. One that goes first ignores the groups that have grown.
@@ -83,12 +85,14 @@ local function occupied(s, goes_first)
     return goes_first and inflight.count(s.slots) or overload.depth(s)
 end
 
-local function emptiest(site, s, goes_first)
-    local least = occupied(s, goes_first)
+-- emptiest returns the instance with the most free slots.
+local function emptiest(site, s, most, goes_first)
+    local most_free = most - occupied(s, goes_first)
     for _, other in ipairs(site.members) do
-        local depth = occupied(other, goes_first)
-        if depth < least and takes_excess(other) then
-            s, least = other, depth
+        local share = share_of(site, other)
+        local free = share * most - occupied(other, goes_first)
+        if share > 0 and free > most_free then
+            s, most_free = other, free
         end
     end
     return s
@@ -121,7 +125,7 @@ function M.admit(site, s, classified)
         return s
     end
     if not site.binds and occupied(s, goes_first) >= most then
-        s = emptiest(site, s, goes_first)
+        s = emptiest(site, s, most, goes_first)
     end
     local has_turn = site.binds or classified.has_passed or inflight.count(site.held) == 0
     local has_slot = occupied(s, goes_first) < most and not (cause and overload.level(site, now()) >= most_grown)
@@ -182,8 +186,9 @@ local function free_slots(site, most, goes_first)
     for _, s in ipairs(site.members) do
         local n = math.max(0, most - occupied(s, goes_first))
         free[s.address], all = n, all + n
-        if takes_excess(s) then
-            shared = (shared or 0) + n
+        local share = share_of(site, s)
+        if share > 0 then
+            shared = (shared or 0) + math.max(0, share * most - occupied(s, goes_first))
         end
     end
     return free, shared or all
@@ -202,7 +207,7 @@ local function release(site, most, grown_list, grown_room, others_list)
     while true do
         local entry = first(direction, grown_room > 0 and grown or NO_LIST, other)
         local own = entry and free[entry.address]
-        if not entry or not (own or ((goes_first or claims_turn(site, entry)) and total > 0)) then
+        if not entry or not (own or ((goes_first or claims_turn(site, entry)) and total >= 1)) then
             return
         elseif not own then
             total = total - 1
@@ -233,6 +238,9 @@ local function dispatch(name, line)
     end
     local q = site.load
     q.held_at, q.wait = now(), now() - oldest(line).began
+    while line.others.newer.began and overload.must_release(q, now() - line.others.newer.began) do
+        leave(line.others.newer, "released")
+    end
     q.grown_held_at = line.grown.newer.began and now() or q.grown_held_at
     local most, most_grown = overload.limits(site, now())
     if not overload.is_limited(q) then

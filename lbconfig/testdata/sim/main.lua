@@ -27,10 +27,10 @@ local function report(w, ours, plain)
         avoided[#avoided + 1] = string.format('"%d":%.1f', port, seconds)
     end
     return string.format('{"seed":%d,"kind":"%s","group":"%s","limit":"%s","instances":%d,"hosts":%d,"workers":%d,"spread":%.1f,' ..
-        '"patience":%d,"capacity":%.1f,"usual":%.1f,"factor":%.1f,"seems_full":%s,"classes":[%s],"avoided":{%s},' ..
+        '"patience":%d,"capacity":%.1f,"usual":%.1f,"factor":%.1f,"has_job":%s,"classes":[%s],"avoided":{%s},' ..
         '"longest_wait":%.1f,"cause":"%s","completed":[%s]}',
         w.seed, w.kind, w.group, w.limit, w.instances, w.hosts, w.workers, w.spread,
-        w.patience, w.capacity, w.usual, w.factor or 0, w.seems_full, table.concat(classes, ","), table.concat(avoided, ","),
+        w.patience, w.capacity, w.usual, w.factor or 0, w.job_to > 0, table.concat(classes, ","), table.concat(avoided, ","),
         ours.longest_wait, ours.cause or "", completed(ours))
 end
 

@@ -227,23 +227,30 @@ local function new_host()
     return { new_worker(shared), new_worker(shared) }
 end
 
--- start resets the clock and all memory, and returns hosts that serve the site "web" with instances on the ports from 1.
-function M.start(host_count, instance_count)
-    clock.now, current = 0, nil
+-- list gives hosts the site "web" with instances on the ports from 1. The first ones may be canaries.
+function M.list(to, instance_count, canaries)
+    list_text, current = "site web\n", nil
+    for port = 1, instance_count do
+        list_text = list_text .. (port <= (canaries or 0) and "canary" or "server") .. " 127.0.0.1:" .. port .. " 1\n"
+    end
+    list_text = list_text .. "end " .. (instance_count + 1) .. "\n"
+    for _, host in ipairs(to) do
+        host[1].balancer.answer()
+    end
+end
+
+-- start resets the clock and all memory, and returns hosts with a list.
+function M.start(host_count, instance_count, canaries)
+    clock.now, list_text = 0, "end 0\n"
     for address, size in pairs(regions) do
         ffi.C.madvise(address, size, DISCARD)
     end
-    list_text = "site web\n"
-    for port = 1, instance_count do
-        list_text = list_text .. "server 127.0.0.1:" .. port .. " 1\n"
-    end
-    list_text = list_text .. "end " .. (instance_count + 1) .. "\n"
     local started = {}
     for n = 1, host_count do
         hosts[n] = hosts[n] or new_host()
-        hosts[n][1].balancer.answer()
         started[n] = hosts[n]
     end
+    M.list(started, instance_count, canaries)
     return started
 end
 
@@ -319,12 +326,13 @@ function M.conditions(host)
 end
 
 -- avoided maps the port of each avoided instance in a report to the seconds until its latest failed test.
+-- The second result maps it to the symptom.
 function M.avoided(report)
-    local all = {}
-    for port, seconds in report:gmatch(':(%d+)":{"symptom[^}]*"seconds":([%d.]+)') do
-        all[tonumber(port)] = tonumber(seconds)
+    local all, symptoms = {}, {}
+    for port, symptom, seconds in report:gmatch(':(%d+)":{"symptom":"(%l+)"[^}]*"seconds":([%d.]+)') do
+        all[tonumber(port)], symptoms[tonumber(port)] = tonumber(seconds), symptom
     end
-    return all
+    return all, symptoms
 end
 
 return M

@@ -62,8 +62,8 @@ end
 
 local function send_plainly(open, request)
     open.turn = open.turn + 1
-    for n = 1, #open do
-        local port = (open.turn + n) % #open + 1
+    for n = 1, #instances do
+        local port = (open.turn + n) % #instances + 1
         if not request.port or open[port] < open[request.port] then
             request.port = port
         end
@@ -102,7 +102,7 @@ local function sum_rates()
             responses, work, offered = responses + r[1], work + r[2], offered + r[3]
         end
     end
-    local workers = w.limit == "declared" and w.workers * w.instances or math.huge
+    local workers = w.limit == "declared" and (w.declared or w.workers) * #instances or math.huge
     return responses, work / workers, offered / workers
 end
 
@@ -124,7 +124,8 @@ local function measure(host, request, sleep)
     if math.random() < WRONG then
         is_full = not is_full
     end
-    cause = is_full and cause or w.seems_full and "cpu" or "no"
+    local has_job = clock.now > w.job_from and clock.now < w.job_to
+    cause = is_full and cause or has_job and "cpu" or "no"
     return math.random() > LOST and string.format("full=%s responses=%.3f busy=%.3f offered=%.3f", cause, sum_rates())
 end
 
@@ -143,6 +144,16 @@ local function poll()
 end
 
 nginx.forward, nginx.reject, nginx.measure = forward, reject, measure
+
+-- lose_instances takes instances out of the lists. They finish their requests.
+local function lose_instances()
+    for port = w.remaining + 1, w.instances do
+        instances[port] = nil
+    end
+    if not hosts.are_plain then
+        nginx.list(hosts, w.remaining)
+    end
+end
 
 local function plain_hosts()
     local all = { are_plain = true }
@@ -167,9 +178,12 @@ return function(workload, is_plain)
         instances[port] = (w.limit == "cpu" and instance.cpu or instance.pool)(w.workers, respond)
     end
     clock.now = 0
-    hosts = is_plain and plain_hosts() or nginx.start(w.hosts, w.instances)
+    hosts = is_plain and plain_hosts() or nginx.start(w.hosts, w.instances, w.canaries)
     math.randomseed(w.seed)
     clock.at(w.requests[1].at, arrive, 1)
+    if w.remaining then
+        clock.at(workloads.START, lose_instances)
+    end
     if not is_plain then
         clock.after(POLL, poll)
     end

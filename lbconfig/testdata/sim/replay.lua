@@ -1,7 +1,8 @@
 -- Replays traces of requests through the shipped rules, and prints the instances that are avoided and then fail a test.
 --
 -- A trace starts with the line "trace INSTANCES", has a line "SECONDS INSTANCE DURATION STATUS" for each request,
--- and ends with "end". Status 0 means that the client has left. The output has a line of instances for each trace.
+-- and ends with "end". Status 0 means that the client has left. The output has a line for each trace, with
+-- entries such as "1:fails" and "2:late".
 local clock = require "clock"
 local nginx = require "nginx"
 
@@ -19,8 +20,11 @@ local function send(request)
 end
 
 local function poll()
-    for port, seconds in pairs(nginx.avoided(nginx.conditions(host))) do
-        avoided[port] = avoided[port] or seconds > 0 or nil
+    local all, symptoms = nginx.avoided(nginx.conditions(host))
+    for port, seconds in pairs(all) do
+        if seconds > 0 then
+            avoided[port .. (symptoms[port] == "errors" and ":fails" or ":late")] = true
+        end
     end
 end
 

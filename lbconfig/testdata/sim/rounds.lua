@@ -10,17 +10,17 @@ local function serve(l, from, seconds)
     for now = from, from + seconds, 0.01 do
         local round = limit.join(l, now, 1, GOAL)
         if round then
-            limit.record(l, now + QUICK, 1, round, l.value, QUICK / GOAL, true)
+            limit.record(l, now + QUICK, 1, round, l.value, QUICK / GOAL)
         end
     end
 end
 
 local l = ffi.new("supervisord_limit")
-limit.start(l, 100, 0, GOAL, false)
+limit.start(l, 100, 0, GOAL)
 serve(l, 100, 2)
 assert(l.value >= 16, "the limit does not rise if all requests end before their round is full")
 
-limit.start(l, 200, 0, GOAL, false)
+limit.start(l, 200, 0, GOAL)
 for _ = 1, 6 do
     limit.join(l, 200, 1, GOAL)
 end

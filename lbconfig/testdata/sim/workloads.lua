@@ -119,6 +119,27 @@ function healthy.outage(w)
     arrive(w, { class = class(w, "patient", 70), work = w.work, exact = true, wait = wait }, 0, END, w.usual / 10)
 end
 
+-- A dependency slows down beyond the timeout of most clients, but a few can wait.
+function healthy.timeouts(w)
+    local slow, ramp = between(3, 6), between(5, 30)
+    local function wait(at)
+        return 0.1 + ((at < START or at > STOP) and 0 or slow * math.min(1, (at - START) / ramp))
+    end
+    arrive(w, { class = class(w, "patient", 15), work = w.work / 20, wait = wait }, 0, END, between(0.2, 3))
+    arrive(w, { class = class(w, "impatient", 2, true), work = w.work / 20, wait = wait }, 0, END, w.usual)
+end
+
+-- A slow feature gets popular, and the pages are then slow for another reason.
+function healthy.coincidence(w)
+    local from, lasts, delay, slow = START + between(1, 6), between(3, 30), between(0.7, 2), between(3, 20)
+    visitors(w, function(at)
+        return w.work + ((at > from and at < from + lasts) and delay or 0)
+    end)
+    local calls = { class = class(w, "calls", slow + 10), path = "/ask", work = w.work / 50, wait = slow, exact = true }
+    arrive(w, calls, 0, START, 0.3)
+    arrive(w, calls, START, STOP, between(3, 25))
+end
+
 -- Clients reconnect their long polls.
 function healthy.polls(w)
     visitors(w)
@@ -159,6 +180,25 @@ function healthy.errors(w)
     w.failing, w.error_rate = w.instances, between(0.01, 0.3)
 end
 
+-- The sites of these kinds are below their capacity too, but they are measured as full.
+local misleading = {}
+
+-- A job starts to use the CPU that requests leave, and slows the database.
+function misleading.job(w)
+    local slow = between(0.7, w.patience / 3)
+    w.job_from, w.job_to = START - one_of(0, between(1, 15)), one_of(START + 5, STOP)
+    local pages = visitors(w, function(at)
+        return w.work + ((at > START and at < STOP) and slow or 0)
+    end)
+    arrive(w, pages, START, STOP, w.usual * one_of(0.001, 0.001, 1))
+end
+
+-- A dependency slows down during a surge, and in_flight is only a threshold for scaling.
+function misleading.threshold(w)
+    w.limit, w.declared = "declared", math.ceil(w.usual * w.work / w.instances / between(0.5, 0.9))
+    healthy.dependency(w)
+end
+
 -- The sites of these kinds are full for a while, but their clients can wait.
 local busy = {}
 
@@ -176,6 +216,17 @@ function busy.surge(w)
     arrive(w, { class = class(w, "impatient", 2, true), work = w.work }, 0, END, w.capacity / 50)
 end
 
+-- The database is slow for a while, and requests keep their workers meanwhile.
+function busy.database(w)
+    local load = between(1.1, 2)
+    local lasts = math.min(50, between(0.3, 0.6) * w.patience / (load - 1) / load)
+    local pages = { class = class(w, "pages", w.patience), work = w.work }
+    arrive(w, pages, 0, START, w.usual)
+    arrive(w, pages, START + lasts, END, w.usual)
+    pages.work, w.limit = load * w.instances * w.workers / w.usual, one_of("accept", "accept", "declared")
+    arrive(w, pages, START, START + lasts, w.usual)
+end
+
 -- A load test with a fixed number of connections.
 function busy.loadtest(w)
     visitors(w)
@@ -189,8 +240,14 @@ end
 -- The sites of these kinds lose clients behind a plain nginx.
 local troubled = {}
 
+-- The load rises, or a site loses two thirds of its instances.
 function troubled.overload(w)
     w.factor, w.patience = one_of(1.5, 3, 5), one_of(5, 10)
+    if w.factor == 1.5 and w.instances % 3 == 0 and w.hosts == 1 then
+        w.remaining, w.capacity = w.instances / 3, w.capacity / 3
+        w.usual = w.factor * w.capacity
+        return visitors(w)
+    end
     arrive(w, visitors(w), START, STOP, w.factor * w.capacity - w.usual)
 end
 
@@ -231,7 +288,7 @@ function troubled.flaky(w)
 end
 
 M.kinds = {}
-for group, kinds in pairs({ healthy = healthy, busy = busy, troubled = troubled }) do
+for group, kinds in pairs({ healthy = healthy, misleading = misleading, busy = busy, troubled = troubled }) do
     for name, generate in pairs(kinds) do
         M.kinds[#M.kinds + 1] = { name = name, group = group, generate = generate }
     end
@@ -252,7 +309,8 @@ function M.generate(seed)
         has_one_route = math.random(3) == 1, addresses = one_of(1, VISITORS, VISITORS),
     }
     -- A background job may use all the CPU that requests leave, so that a healthy site is measured as full.
-    w.seems_full = kind.group == "healthy" and math.random(8) == 1
+    w.job_from, w.job_to = 0, kind.group == "healthy" and math.random(8) == 1 and math.huge or 0
+    w.canaries = kind.group == "busy" and w.instances > 1 and one_of(0, 0, 1) or 0
     w.work = math.min(0.3, w.instances * w.workers / between(20, 120))
     w.capacity = w.instances * w.workers / w.work
     w.usual = w.capacity * between(0.2, 0.7)

@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // traced is a request of a trace. Its instance counts from 1.
@@ -26,7 +27,7 @@ type traced struct {
 // trouble changes the requests of a trace from troubleFrom on.
 type trouble struct {
 	name string
-	// avoided lists the instances that must be avoided.
+	// avoided lists the instances that must be avoided, with the kind of symptom.
 	avoided string
 	change  func(r *traced, dice float64)
 }
@@ -53,11 +54,15 @@ func troubles() []trouble {
 	const all = 99
 	return []trouble{
 		{"none", "", failing(0, 0)},
-		{"one fails", "1", failing(1, 1)},
-		{"one fails half", "1", failing(0.5, 1)},
-		{"one fails a tenth", "1", failing(0.1, 1)},
-		{"one is slow", "1", taking(3*time.Second, 1, 1, 200)},
-		{"one hangs", "1", taking(5*time.Second, 1, 1, 0)},
+		{"one fails", "1:fails", failing(1, 1)},
+		{"one fails half", "1:fails", failing(0.5, 1)},
+		{"one fails a tenth", "1:fails", failing(0.1, 1)},
+		{"one is slow", "1:late", taking(3*time.Second, 1, 1, 200)},
+		{"one hangs", "1:late", taking(5*time.Second, 1, 1, 0)},
+		{"one is slow, and all fail a twenty-fifth", "1:late", func(r *traced, dice float64) {
+			taking(3*time.Second, 1, 1, 200)(r, dice)
+			failing(0.04, all)(r, dice)
+		}},
 		{"one has rare errors", "", failing(0.002, 1)},
 		{"all fail a fiftieth", "", failing(0.02, all)},
 		{"all fail a tenth", "", failing(0.1, all)},
@@ -105,8 +110,10 @@ func judged(trace []traced, instances int) string {
 		}
 		j.observe(time.Unix(0, 0).Add(now), site, byServer)
 		for id, evidence := range j.avoided() {
-			if evidence.Lasted > 0 {
-				avoided[id] = true
+			if evidence.Lasted > 0 && evidence.Symptom == state.SymptomErrors {
+				avoided[id+":fails"] = true
+			} else if evidence.Lasted > 0 {
+				avoided[id+":late"] = true
 			}
 		}
 	}

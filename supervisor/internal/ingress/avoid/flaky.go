@@ -20,11 +20,10 @@ type series struct {
 	// errors and responses are the instance's counts.
 	errors, responses           float64
 	othersErrors, siteResponses float64
-	clients                     []uint32
 }
 
 // add records an observation of an instance and of its entire site, and reports whether the instance is flaky.
-func (s *series) add(own, site accesslog.Counts, bound bool) bool {
+func (s *series) add(own, site accesslog.Counts) bool {
 	s.credit = min(flakyLimit, s.credit+float64(own.Errors)-rareErrors*float64(own.Requests-own.Errors))
 	if s.credit <= 0 {
 		*s = series{}
@@ -34,12 +33,11 @@ func (s *series) add(own, site accesslog.Counts, bound bool) bool {
 	s.responses += float64(own.Requests)
 	s.othersErrors += float64(site.Errors - own.Errors)
 	s.siteResponses += float64(site.Requests)
-	s.clients = withClients(s.clients, own.FailedClients)
 
 	share := s.responses / s.siteResponses
 	score := s.errors*math.Log(nearlyAll/share) + s.othersErrors*math.Log((1-nearlyAll)/max(1-share, 1-nearlyAll))
 	if score < 0 && s.othersErrors > 0 {
 		*s = series{}
 	}
-	return own.Errors > 0 && score >= flakyLimit && (!bound || len(s.clients) >= boundClients)
+	return own.Errors > 0 && score >= flakyLimit
 }

@@ -52,10 +52,10 @@ type record struct {
 	// latency is the median of the latest successful responses, or 0 if there were none.
 	latency time.Duration
 	// good and bad count the requests of the latest observation. badLately is the fraction of bad
-	// requests among about the last 16.
-	good, bad int
-	badLately float64
-	symptom   state.Symptom
+	// requests among about the last 16, like failedLately and slowLately.
+	good, bad                           int
+	badLately, failedLately, slowLately float64
+	symptom                             state.Symptom
 	// respondedAt is the time of the last response, and siteResponses the site's total at that time.
 	respondedAt   time.Time
 	siteResponses uint64
@@ -130,8 +130,8 @@ func (j *judge) observe(now time.Time, site lbconfig.Site, seen map[server]obser
 		j.classify(r, usualLatency(siblings(all, n)))
 	}
 	for n, r := range all {
-		if r.series.add(r.counts, total, j.bound) && r.since.IsZero() {
-			r.suspicion = suspicion{flaky: true, struckAt: now, clients: r.series.clients}
+		if !j.bound && r.series.add(r.counts, total) && r.since.IsZero() {
+			r.suspicion = suspicion{flaky: true, struckAt: now}
 			r.evidence.Hurt = int(r.series.errors) - r.bad
 			r.series = series{}
 		}
@@ -191,6 +191,8 @@ func (j *judge) classify(r *record, usual time.Duration) {
 		hung = max(countAbove(r.counts.Abandoned, late), j.newlyStuck(r, late))
 	}
 	r.good = requests - max(failed, slow)
+	r.slowLately = lately(r.slowLately, max(0, slow-failed), requests)
+	r.failedLately = lately(r.failedLately, failed, requests)
 	if r.good > 0 {
 		// The instance can be quick, so the others are reports or long polls.
 		slow = 0
@@ -198,17 +200,21 @@ func (j *judge) classify(r *record, usual time.Duration) {
 	}
 	r.bad = max(failed, slow) + hung
 	switch {
-	case failed > 0:
+	case failed > 0 && r.failedLately >= r.slowLately:
+		// A release has more time for a slow start than for errors, so stray errors must not replace that symptom.
 		r.symptom = state.SymptomErrors
-	case slow > 0:
+	case failed+slow > 0:
 		r.symptom = state.SymptomSlow
 	case hung > 0:
 		r.symptom = state.SymptomHangs
 	}
-	if n := float64(r.good + r.bad); n > 0 {
-		kept := math.Pow(15.0/16, n)
-		r.badLately = kept*r.badLately + (1-kept)*float64(r.bad)/n
-	}
+	r.badLately = lately(r.badLately, r.bad, r.good+r.bad)
+}
+
+// lately updates a fraction of about the last 16 requests with some of a number of new requests.
+func lately(fraction float64, some, of int) float64 {
+	kept := math.Pow(15.0/16, float64(of))
+	return kept*fraction + (1-kept)*float64(some)/float64(max(1, of))
 }
 
 // countAbove sums the buckets that start at d or later.
@@ -287,14 +293,22 @@ func (j *judge) decide(r *record, siblings []*record) {
 
 // strike records the bad requests of the latest observation. They prolong an avoidance only if the score
 // has reached most again, which a stray error of a recovering instance does not achieve.
+//
+// Tests are seconds apart, so one of the site's usual errors often hits an instance that is still out. A
+// strike therefore counts only once the next strike has confirmed it, with no good response in between.
 func (j *judge) strike(r *record, most float64) {
+	if !r.since.IsZero() && r.symptom == state.SymptomErrors && r.evidence.Symptom != r.symptom {
+		// The time for which the instance was slow is no time of errors.
+		r.since, r.evidence.Lasted = j.now, 0
+	}
+	isConfirmed := r.score >= most && (r.flaky || r.passed == r.good)
+	if lasted := r.struckAt.Sub(r.since); !r.since.IsZero() && lasted > settling && isConfirmed {
+		r.evidence.Lasted = lasted
+	}
 	r.passed = 0
 	r.struckAt = j.now
 	r.evidence.Symptom = r.symptom
 	r.evidence.Hurt += r.bad
-	if lasted := j.now.Sub(r.since); !r.since.IsZero() && lasted > settling && r.score >= most {
-		r.evidence.Lasted = lasted
-	}
 	clients := r.counts.FailedClients
 	if r.symptom == state.SymptomSlow {
 		clients = r.counts.Clients // no response was quick
