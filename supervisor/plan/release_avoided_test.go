@@ -1,75 +1,59 @@
 package plan_test
 
 import (
+	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// avoider models an nginx that avoids a new instance after three errors in a row, tests it after 1, 4, 10,
-// 22 and 46 seconds, and takes it back after one good response.
+// avoider routes the requests by the daemon's rules for a sick instance, which TestRulesAgree compares with nginx's.
 type avoider struct {
-	streak   map[string]int
-	since    map[string]time.Time
+	tracker  *avoid.Tracker
 	avoided  map[string]state.Avoidance
 	admitted map[string]accesslog.Counts
 }
 
-func newAvoider() avoider {
-	return avoider{map[string]int{}, map[string]time.Time{}, map[string]state.Avoidance{}, map[string]accesslog.Counts{}}
+func (v *visited) startAvoiding() {
+	v.avoider = avoider{tracker: avoid.New(nil, slog.New(slog.DiscardHandler)), avoided: map[string]state.Avoidance{}}
+	v.tracker.Now = func() time.Time { return v.now }
 }
 
-// admit returns the part of one second's requests that reaches an instance.
-func (v *visited) admit(i state.Instance, offered accesslog.Counts) accesslog.Counts {
-	if v.avoided == nil || i.Revision == "v1" {
-		return offered
+// shares maps the address of each instance that gets requests to its fraction of its site's requests.
+func (v *visited) shares() map[string]float64 {
+	var cfg lbconfig.Config
+	for _, name := range slices.Sorted(maps.Keys(v.Spec.Services)) {
+		s, site := v.Spec.Services[name], lbconfig.Site{Service: name}
+		for i := range v.Of(name) {
+			server := lbconfig.Server{Instance: i.Name, Address: i.Address, Weight: 1}
+			server.Trial = i.Revision == s.Hash && v.Rollout.Active()
+			if i.Reserve {
+				site.Reserve = append(site.Reserve, server)
+			} else if i.Phase == state.Ready && i.Address != "" {
+				site.Servers = append(site.Servers, server)
+			}
+		}
+		cfg.Sites = append(cfg.Sites, site)
 	}
-	c := accesslog.Counts{Buckets: make([]uint64, len(offered.Buckets))}
-	for left := offered.Requests; left > 0; left-- {
-		a, avoided := v.avoided[i.ID]
-		lasted := v.now.Sub(v.since[i.ID])
-		if avoided && lasted < min(3*a.Lasted+time.Second, 2*a.Lasted+2*time.Second, a.Lasted+30*time.Second) {
-			v.divert(i.Service, float64(left))
-			break
+	all := map[string]float64{}
+	for _, site := range v.tracker.Adjust(cfg).Sites {
+		total := 0
+		for _, s := range site.Servers {
+			total += s.Weight
 		}
-		c.Requests++
-		if v.rand.Uint64N(left) >= offered.Errors-c.Errors {
-			v.streak[i.ID] = 0
-			delete(v.avoided, i.ID)
-			continue
-		}
-		c.Errors++
-		if v.streak[i.ID]++; v.streak[i.ID] == 3 {
-			v.since[i.ID], lasted = v.now, 0
-		}
-		if v.streak[i.ID] >= 3 {
-			v.avoided[i.ID] = state.Avoidance{Symptom: state.SymptomErrors, Hurt: v.streak[i.ID], Lasted: lasted}
+		for _, s := range site.Servers {
+			all[s.Address] = float64(s.Weight) / float64(total)
 		}
 	}
-	c.Buckets[22] = offered.Buckets[22] * c.Requests / max(1, offered.Requests)
-	c.Buckets[9] = c.Requests - c.Buckets[22]
-	v.admitted[i.ID] = c
-	return c
-}
-
-// divert sends the requests that an avoided instance does not get to an old instance, which may be in reserve.
-func (v *visited) divert(service string, requests float64) {
-	for i := range v.Of(service) {
-		if i.Revision != "v1" {
-			continue
-		}
-		errors := v.behave(i).errors
-		c := accesslog.Counts{Errors: v.poisson(requests * errors)}
-		if c.Requests = c.Errors + v.poisson(requests*(1-errors)); c.Requests > 0 {
-			v.record(service, plan.Second{At: v.now, Definition: i.Revision, Counts: c})
-		}
-		return
-	}
+	return all
 }
 
 func TestAvoidedReleaseFails(t *testing.T) {
@@ -79,7 +63,8 @@ func TestAvoidedReleaseFails(t *testing.T) {
 			v := visit(t, uint64(seed), shop("web", "v1", replicas))
 			v.serve(30)
 			began := v.now
-			v.avoider, v.behave = newAvoider(), v.ifNew(3600, behavior{errors: errors})
+			v.startAvoiding()
+			v.behave = v.ifNew(3600, behavior{errors: errors})
 			if got, _ := v.deploy(shop("web", "v2", replicas)); got != state.ReleaseFailed {
 				t.Fatalf("error rate %v, seed %d: the release is %s", errors, seed, got)
 			}
@@ -90,7 +75,8 @@ func TestAvoidedReleaseFails(t *testing.T) {
 
 func TestSickInstanceOfGoodReleaseIsReplaced(t *testing.T) {
 	v := visit(t, 1, shop("web", "v1", 3))
-	v.rate, v.avoider = 200, newAvoider()
+	v.rate = 200
+	v.startAvoiding()
 	v.serve(30)
 	sick := ""
 	v.behave = func(i state.Instance) (b behavior) {
@@ -125,7 +111,7 @@ func TestAvoidanceAsEvidence(t *testing.T) {
 		v := visit(t, 1, postgres("v1"), shop("web", "v1", 1))
 		v.replaceAll(postgres("v1"), shop("web", "v2", 1))
 		revision := v.Spec.Revision
-		v.rate, v.avoider = 0, newAvoider()
+		v.rate, v.avoided = 0, map[string]state.Avoidance{}
 		for i := range v.Instances.Values() {
 			if i.Revision == "v2" {
 				v.avoided[i.ID] = state.Avoidance{Symptom: tc.symptom, Hurt: 5, Lasted: tc.lasted * time.Second}
@@ -146,7 +132,8 @@ func TestAvoidanceAsEvidence(t *testing.T) {
 
 func TestAvoidedCanaryIsAborted(t *testing.T) {
 	v := visit(t, 1, shop("web", "v1", 2))
-	v.avoider, v.behave = newAvoider(), v.ifNew(3600, behavior{errors: 1})
+	v.startAvoiding()
+	v.behave = v.ifNew(3600, behavior{errors: 1})
 	next := state.Spec{Hash: "next", Services: map[string]state.Service{"web": shop("web", "v2", 2)}}
 	v.must(state.StartCanary{Spec: next, Base: v.Spec.Revision, Share: .1})
 	for range 20 {
@@ -182,7 +169,7 @@ func TestFailedHostExplainsAvoidance(t *testing.T) {
 // Avoidance hides the errors of a new sidecar for as long as an old pair is left.
 func TestAvoidedOwnerFailsItsSidecarsRelease(t *testing.T) {
 	v := visit(t, 1, shop("web", "v1", 4), proxy("p1"))
-	v.avoider = newAvoider()
+	v.avoided = map[string]state.Avoidance{}
 	v.behave = func(owner state.Instance) behavior {
 		if i, _ := v.SidecarIn(owner, "proxy"); i.Revision == "p2" {
 			v.avoided[owner.ID] = state.Avoidance{Symptom: state.SymptomHangs, Hurt: 4, Lasted: v.age(owner)}
@@ -197,7 +184,8 @@ func TestAvoidedOwnerFailsItsSidecarsRelease(t *testing.T) {
 
 func TestAvoidanceStallsNoUnjudgedRelease(t *testing.T) {
 	v := visit(t, 1, shop("web", "v1", 3))
-	v.avoider, v.behave = newAvoider(), v.ifNew(3600, behavior{errors: 1})
+	v.startAvoiding()
+	v.behave = v.ifNew(3600, behavior{errors: 1})
 	v.startup = 5 * time.Second
 	next := shop("web", "v2", 3)
 	next.Update.OnFailure = state.OnFailureContinue

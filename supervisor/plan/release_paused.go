@@ -57,21 +57,24 @@ func (t releaseTrial) oldFailsMore() bool {
 }
 
 // regressed reports whether a trial has gone against a paused release. The release has already failed, so a
-// doubt from before the pause is enough. Later responses count only alongside those of old instances, because
-// a pause can last for days, and an outage during it is no evidence.
+// doubt is enough if it outlasts the first seconds of the pause. Later responses count only alongside those of old
+// instances, because a pause can last for days, and an outage during it is no evidence.
 func (j releaseJudge) regressed(t releaseTrial, paused time.Time) bool {
 	if len(t.old) == 0 {
 		return false
 	}
+	settled := paused.Add(errorsPersist)
 	fresh := from(t.fresh, j.cluster.Rollout.Resumed)
-	before := upTo(fresh, paused)
-	oldSince := from(t.old, paused)
+	early := upTo(fresh, settled)
+	latest := from(early, paused.Add(time.Nanosecond))
+	if len(latest) == 0 {
+		latest = early
+	}
 	alongside := upTo(from(fresh, paused), t.old[len(t.old)-1].At)
 	for _, y := range []symptom{errorSymptom(), slowSymptom(t.old, t.site.Ingress.SlowStart)} {
-		if y.doubt(t.old, before) != "" || y.worse(t.old, before, doubtZ) != "" {
-			return true
-		}
-		if y.worse(oldSince, alongside, provenZ) != "" {
+		isProven := y.proof(t.old, upTo(fresh, paused)) != "" || y.worse(from(t.old, paused), alongside, provenZ) != ""
+		isInDoubt := y.doubt(t.old, early) != "" || y.worse(t.old, latest, doubtZ) != ""
+		if isProven || (isInDoubt && !j.now.Before(settled)) {
 			return true
 		}
 	}

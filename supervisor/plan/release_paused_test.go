@@ -93,7 +93,7 @@ func TestBrokenSiteGoesBackAlone(t *testing.T) {
 					v.behave = v.ifNew(3600, tc.new)
 				}
 				if tc.avoids {
-					v.avoider = newAvoider()
+					v.startAvoiding()
 				}
 				v.failWithoutRollback(withCache("c2", next)...)
 				v.wantOnly("cache", "c2", 1)
@@ -103,6 +103,31 @@ func TestBrokenSiteGoesBackAlone(t *testing.T) {
 				v.wantServing("v1", replicas, began)
 			}
 		})
+	}
+}
+
+// The old instances might not work with the new cache.
+func TestBurstOfErrorsBeforePauseTakesNothingBack(t *testing.T) {
+	v := visit(t, 1, withCache("c1", shop("web", "v1", 2))...)
+	v.serve(30)
+	v.replaceAll(withCache("c2", shop("web", "v2", 2))...)
+	end := v.now.Add(3 * time.Second)
+	v.behave = func(i state.Instance) (b behavior) {
+		if isV2(i) && v.now.Before(end) {
+			b.errors = .3
+		}
+		return b
+	}
+	for second := range 60 {
+		if second == 3 {
+			v.must(state.PauseRollout{Revision: v.Spec.Revision})
+		}
+		v.step()
+		for i := range v.Of("web") {
+			if i.Phase == state.Ready && !isV2(i) {
+				t.Fatalf("%s serves again after %d s", i.Name, second)
+			}
+		}
 	}
 }
 

@@ -71,23 +71,46 @@ func (v *visited) poisson(mean float64) (n uint64) {
 func (v *visited) serve(seconds int) {
 	for range seconds {
 		v.now = v.now.Add(time.Second)
-		for i := range v.Instances.Values() {
-			if i.Phase != state.Ready || i.Address == "" {
-				continue
-			}
-			b, rate := v.behave(i), v.rate/float64(max(1, v.Working(i.Service)))
-			v.serveRoutes(i, b)
-			c := accesslog.Counts{Unanswered: v.poisson(rate * b.unanswered), Buckets: make([]uint64, 23)}
-			c.Errors = c.Unanswered + v.poisson(rate*b.errors)
-			rate *= max(0, 1-b.errors-b.unanswered)
-			c.Buckets[9], c.Buckets[22] = c.Errors+v.poisson(rate*(1-b.slow)), v.poisson(rate*b.slow)
-			c.Requests = c.Timed()
-			if c = v.admit(i, c); c.Requests > 0 {
-				v.record(i.Service, plan.Second{At: v.now, Definition: i.Revision, Overloaded: b.overloaded, Counts: c})
-			}
+		if v.tracker == nil {
+			v.serveEvenly()
+		} else {
+			v.serveAvoiding()
 		}
 		v.reportRoutes()
 	}
+}
+
+func (v *visited) serveEvenly() {
+	for i := range v.Instances.Values() {
+		if i.Phase == state.Ready && i.Address != "" {
+			v.respond(i, v.rate/float64(max(1, v.Working(i.Service))))
+		}
+	}
+}
+
+func (v *visited) serveAvoiding() {
+	shares := v.shares()
+	v.admitted = map[string]accesslog.Counts{}
+	for i := range v.Instances.Values() {
+		if share := shares[i.Address]; share > 0 {
+			v.admitted[i.ID] = v.respond(i, share*v.rate)
+		}
+	}
+	v.avoided = v.tracker.Observe(v.t.Context(), v.Cluster, v.admitted, nil)
+}
+
+// respond records an instance's responses in one second.
+func (v *visited) respond(i state.Instance, rate float64) accesslog.Counts {
+	b := v.behave(i)
+	v.serveRoutes(i, b)
+	c := accesslog.Counts{Unanswered: v.poisson(rate * b.unanswered), Buckets: make([]uint64, 23)}
+	c.Errors = c.Unanswered + v.poisson(rate*b.errors)
+	rate *= max(0, 1-b.errors-b.unanswered)
+	c.Buckets[9], c.Buckets[22] = c.Errors+v.poisson(rate*(1-b.slow)), v.poisson(rate*b.slow)
+	if c.Requests = c.Timed(); c.Requests > 0 {
+		v.record(i.Service, plan.Second{At: v.now, Definition: i.Revision, Overloaded: b.overloaded, Counts: c})
+	}
+	return c
 }
 
 func (v *visited) record(service string, s plan.Second) {
@@ -355,7 +378,7 @@ func simulate(t testing.TB, seed uint64, broken float64, prepare ...func(*visite
 		return b
 	}
 	v.seconds = map[string][]plan.Second{}
-	v.avoider = newAvoider()
+	v.startAvoiding()
 	for _, f := range prepare {
 		f(v)
 	}
@@ -363,7 +386,7 @@ func simulate(t testing.TB, seed uint64, broken float64, prepare ...func(*visite
 	began := v.now
 	outcome, why := v.deploy(shop("web", "v2", replicas))
 	if broken == 0 && len(prepare) == 0 && outcome != state.ReleaseHealthy {
-		t.Logf("seed %d: %s", seed, why)
+		t.Logf("seed %d, %.0f requests/s, %.1f%% errors, slow for %s, failing for %s: %s", seed, v.rate, 100*background.errors, slowFor, failFor, why)
 	}
 	return outcome, v.now.Sub(began)
 }

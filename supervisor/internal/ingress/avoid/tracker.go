@@ -32,6 +32,9 @@ const (
 
 // Tracker follows the sites of one host. Only one goroutine may call Observe and Overloads.
 type Tracker struct {
+	// Now is the clock by which the access log is judged. A simulation may replace it.
+	Now func() time.Time
+
 	poll    Poll
 	log     *slog.Logger
 	changed chan struct{}
@@ -50,7 +53,7 @@ type Tracker struct {
 
 // New returns a Tracker. poll may be nil.
 func New(poll Poll, log *slog.Logger) *Tracker {
-	return &Tracker{poll: poll, log: log, changed: make(chan struct{}, 1), judges: map[string]*judge{}}
+	return &Tracker{Now: time.Now, poll: poll, log: log, changed: make(chan struct{}, 1), judges: map[string]*judge{}}
 }
 
 // Changed receives a value when Adjust would return other routes.
@@ -99,7 +102,7 @@ func (t *Tracker) Observe(
 			if j == nil {
 				j = &judge{}
 			}
-			j.observe(time.Now(), site, seen)
+			j.observe(t.Now(), site, seen)
 			maps.Copy(avoided, j.avoided())
 			judges[site.Service] = j
 		}
