@@ -23,7 +23,7 @@ const eventStart, eventLength = 20 * time.Second, time.Minute
 // twinnedSite is a site that runs twice: behind supervisord, and behind a plain nginx with least_conn.
 type twinnedSite struct {
 	name string
-	// keys are those of the service, apart from its image and x-ingress.
+	// keys has the service's compose keys, except image and x-ingress.
 	keys    string
 	clients []clientKind
 	// probes is the number of connections with which the capacity is measured first, or 0.

@@ -26,8 +26,17 @@ const mishapFile = `services:
     x-ingress: {hosts: [_], port: 4000, health: {path: /health}}
 `
 
-// TestMishaps logs how many requests a broken release and a sick instance hurt on three hosts. Thirty
-// requests per second are spread over all three nginx. See BenchmarkMishaps in test/e2e.
+// overloadFile takes the keys of timeouts. The CPU limit allows an instance about ten requests per second.
+const overloadFile = `services:
+  web:
+    image: mishaps:1
+    environment: {SHOP: "1", BURN_MS: "20"}
+    deploy: {replicas: 3, resources: {limits: {cpus: "0.2"}}}
+    x-ingress: {hosts: [_], port: 4000, health: {path: /health}, timeouts: {%s}}
+`
+
+// TestMishaps logs how many requests a broken release and a sick instance hurt on three hosts, and how many an
+// overloaded site completes. The requests are spread over all three nginx. See BenchmarkMishaps in test/e2e.
 func TestMishaps(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 3, false)
@@ -50,16 +59,46 @@ func TestMishaps(t *testing.T) {
 	})
 	s.countHurt("a sick instance", func() { s.exec(first, "curl", "-fsS", "http://127.0.0.1/fall-sick?kind=fail") })
 	s.Log(s.exec(first, "supervisord", "events"))
+
+	s.deployText(first, fmt.Sprintf(overloadFile, ""))
+	queued := s.overload()
+	s.deployText(first, fmt.Sprintf(overloadFile, "queue: off"))
+	plain := s.overload()
+	s.Logf("five times the capacity: %.1f requests/s are completed with the queue, and %.1f without", queued, plain)
+	if queued <= plain {
+		s.Error("the queue does not help")
+	}
+}
+
+// overload sends 150 requests per second for a minute, and returns the good responses per second.
+func (s *scene) overload() float64 {
+	const lead, length = 20 * time.Second, time.Minute
+	s.eventually("one instance on each host", 3*time.Minute, s.spread(1))
+	load := s.shopLoad(arrivals.Schedule{{Rate: 12, For: lead}, {Rate: 150, For: length}})
+	load.Next = func(*rand.Rand) arrivals.Request { return arrivals.Request{Path: "/"} }
+	start := time.Now().Add(lead)
+	completed := 0
+	for _, r := range load.Run(s.Context()) {
+		if at := r.Start.Add(r.Duration).Sub(start); r.Harm(load.Timeout) == "" && at > 0 && at < length {
+			completed++
+		}
+	}
+	return float64(completed) / length.Seconds()
+}
+
+func (s *scene) shopLoad(schedule arrivals.Schedule) arrivals.Load {
+	load := arrivals.Load{Schedule: schedule, Timeout: 5 * time.Second, Next: arrivals.Shop, Seed: rand.Uint64()}
+	for _, h := range s.Hosts {
+		load.Addresses = append(load.Addresses, h.IP+":80")
+	}
+	return load
 }
 
 // countHurt causes a mishap under load, and logs the hurt requests.
 func (s *scene) countHurt(name string, mishap func()) {
 	const lead, slow = 10 * time.Second, 2 * time.Second
 	s.eventually("one instance on each host", 3*time.Minute, s.spread(1))
-	load := arrivals.Load{Schedule: arrivals.Schedule{{Rate: 30, For: time.Hour}}, Timeout: 5 * time.Second, Next: arrivals.Shop, Seed: rand.Uint64()}
-	for _, h := range s.Hosts {
-		load.Addresses = append(load.Addresses, h.IP+":80")
-	}
+	load := s.shopLoad(arrivals.Schedule{{Rate: 30, For: time.Hour}})
 	ctx, stop := context.WithCancel(s.Context())
 	defer stop()
 	results := make(chan arrivals.Results, 1)
