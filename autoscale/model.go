@@ -118,7 +118,9 @@ func (c *evaluation) backlog(load float64) float64 {
 		return 0
 	}
 	before := &c.queues.frames[max(0, from-c.h.count(queueProof))]
-	if newest.At.Sub(before.At) < pauseFor && newest.ready() <= before.ready() && newest.cores() < before.cores()/2 {
+	isSurge := c.queues.isSurge(from)
+	isPaused := newest.ready() <= before.ready() && newest.cores() < before.cores()/2
+	if isPaused && !isSurge && newest.At.Sub(before.At) < pauseFor {
 		// The instances wait for something else, such as a lock.
 		return 0
 	}
@@ -126,7 +128,7 @@ func (c *evaluation) backlog(load float64) float64 {
 	if newest.AtLimit() {
 		holders = newest.Counted
 	}
-	if c.lasting() && !newest.AtLimit() && c.capacity.usable == 0 {
+	if isProven := c.lasting() || isSurge; isProven && !newest.AtLimit() && c.capacity.usable == 0 {
 		// The capacity is unknown, so try whether more instances help: twice as many, or enough for the
 		// arriving requests at the rate that an instance has carried. That rate may be far below its capacity.
 		const mostGrowth = 4

@@ -82,6 +82,29 @@ func TestFullPoolIsSizedByItsThroughput(t *testing.T) {
 	}
 }
 
+// Two instances with little CPU usage get 60 instead of 10 requests per second for two seconds.
+func TestSurgeNeedsNoLastingQueue(t *testing.T) {
+	for name, tc := range map[string]struct {
+		rate, piling, latency float64
+		scales                bool
+	}{
+		"a full pool":       {60, 40, 1, true},
+		"long polls":        {60, 50, 0.2, false},
+		"a lock in a surge": {60, 60, 1, false},
+		"a slow dependency": {10, 8, 2, false},
+	} {
+		in := Input{Now: now(), Policy: Policy{Min: 2, Max: 60}, Desired: 2, Ready: 2, TimeToServe: time.Second}
+		in.Frames = repeat(120, Frame{Counted: 2, CPUs: 0.5, Use: Use{CPU: 0.004, Requests: 10, InFlight: 2, LatencyP95: 0.2}})
+		for n := range 2 {
+			use := Use{CPU: 0.005, Requests: tc.rate, InFlight: 2 + tc.piling*float64(n+1), LatencyP95: tc.latency}
+			in = in.with(newest(2-n, Frame{Counted: 2, CPUs: 0.5, Use: use}))
+		}
+		if d := Decide(in); (d.To >= 6) != tc.scales || (d.To > 3) != tc.scales {
+			t.Errorf("%s: %s", name, d.Sentence("it"))
+		}
+	}
+}
+
 func TestMarginFollowsRises(t *testing.T) {
 	wanted := func(in Input) int { return Decide(in).Wanted }
 	calm, bursty := quiet(14), quiet(14).with(burst(700, 9), burst(500, 9), burst(300, 9))

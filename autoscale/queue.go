@@ -73,6 +73,22 @@ func (q *queues) waiting(i int) float64 {
 	return 0
 }
 
+// isSurge reports whether more requests explain the queue that started in frame from, which is then
+// no hiccup: they arrive much faster than before, and the instances still serve but make them wait.
+// Long polls leave the other responses as quick as they were, and a lock stops them.
+func (q *queues) isSurge(from int) bool {
+	const leastRise = 1.5
+	last, calm := len(q.frames)-1, from-q.count(queueProof)
+	if calm <= 0 || from == last || q.waiting(last) <= q.waiting(last-1) {
+		return false
+	}
+	f, usual := q.newest(), q.rate(max(0, calm-q.count(time.Minute)), calm)
+	hasRisen := f.Use[Requests] > leastRise*usual*float64(q.frames[from].ready())
+	isSlower := f.Use[LatencyP95] > q.frames[calm].Use[LatencyP95]+queueDelay.Seconds()
+	isServing := q.finished(last)+q.finished(last-1) > usual
+	return hasRisen && isServing && (isSlower || f.Queued > float64(f.ready()))
+}
+
 // turnedBlind reports whether requests were counted earlier in the history but are not
 // now, which may hide a queue. An nginx that is full has that effect.
 func (h *history) turnedBlind() bool {
