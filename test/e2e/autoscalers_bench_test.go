@@ -122,7 +122,7 @@ func BenchmarkAutoscalers(b *testing.B) {
 func contest(b *testing.B, all []*contestant, others ...string) *site {
 	b.Helper()
 	binary, image := build(b)
-	s := newSite(b, binary, "1s")
+	s := newSite(b, cmp.Or(*mishapBinary, binary), "1s")
 	text := "services:\n" + strings.Join(others, "")
 	for _, c := range all {
 		text += fmt.Sprintf(`  %[1]s:
