@@ -86,7 +86,7 @@ func reading(s container.StatsResponse) Stat {
 	cache, ok := m.Stats["total_inactive_file"] // cgroup v1
 	cache += m.Stats["total_active_file"]
 	if !ok {
-		cache = m.Stats["inactive_file"] + m.Stats["active_file"]
+		cache = m.Stats["inactive_file"] + m.Stats["active_file"] + m.Stats["slab_reclaimable"]
 	}
 	return Stat{
 		At:          s.Read,

@@ -24,6 +24,8 @@ type group struct {
 	// memory.usage_in_bytes in v1 or memory.current in v2, and the related
 	// files.
 	memory, stat, limit *file
+	// kernel is memory.kmem.usage_in_bytes in v1, and nil in v2.
+	kernel *file
 
 	// periodIs caches the v1 quota period, and memoryLimit caches the limit in
 	// bytes, with 0 for none. fresh is the number of readings for which they
@@ -38,7 +40,7 @@ type group struct {
 const limitsEvery = 5
 
 func (g *group) files() []*file {
-	return []*file{g.usage, g.quota, g.period, g.cpu, g.memory, g.stat, g.limit}
+	return []*file{g.usage, g.quota, g.period, g.cpu, g.memory, g.stat, g.limit, g.kernel}
 }
 
 func (g *group) close() {
@@ -98,7 +100,7 @@ func (s *Sampler) openV1(g *group, t Target, m map[string]membership, memory mem
 		open(&g.usage, acctDir, "cpuacct.usage"), open(&g.cpu, cpuDir, "cpu.stat"),
 		optional(open(&g.quota, cpuDir, "cpu.cfs_quota_us")), optional(open(&g.period, cpuDir, "cpu.cfs_period_us")),
 		open(&g.memory, memoryDir, "memory.usage_in_bytes"), open(&g.stat, memoryDir, "memory.stat"),
-		optional(open(&g.limit, memoryDir, "memory.limit_in_bytes")))
+		optional(open(&g.limit, memoryDir, "memory.limit_in_bytes")), optional(open(&g.kernel, memoryDir, "memory.kmem.usage_in_bytes")))
 }
 
 // membership is one line of /proc/PID/cgroup.
@@ -192,19 +194,23 @@ func (s *Sampler) readGroup(g *group, now time.Time) (figures, error) {
 	}
 	f.MemoryLimit = g.memoryLimit
 	f.Memory = r.number(g.memory)
-	f.Memory -= min(f.Memory, g.pageCache(&r))
+	f.Memory -= min(f.Memory, g.caches(&r))
 	s.buffer = r.buffer
 	return f, r.err
 }
 
-// pageCache returns the bytes of cached files, which the kernel reclaims before it kills a process.
-// Shared memory and tmpfs are on neither list.
-func (g *group) pageCache(r *reader) uint64 {
-	stat := r.text(g.stat)
+// caches returns the bytes of cached files and directory entries, which the kernel reclaims before it kills
+// a process. Shared memory and tmpfs are no part of that.
+func (g *group) caches(r *reader) uint64 {
 	if g.usage != nil {
-		return r.field(stat, g.stat, "total_inactive_file", true) + r.field(stat, g.stat, "total_active_file", false)
+		// cgroup v1 does not report which part of the kernel's memory is reclaimable. The rest is rarely large.
+		kernel := r.number(g.kernel)
+		stat := r.text(g.stat)
+		return kernel + r.field(stat, g.stat, "total_inactive_file", true) + r.field(stat, g.stat, "total_active_file", false)
 	}
-	return r.field(stat, g.stat, "inactive_file", true) + r.field(stat, g.stat, "active_file", false)
+	stat := r.text(g.stat)
+	files := r.field(stat, g.stat, "inactive_file", true) + r.field(stat, g.stat, "active_file", false)
+	return files + r.field(stat, g.stat, "slab_reclaimable", false)
 }
 
 // ratio converts a quota to cores. It returns 0 if there is no quota.

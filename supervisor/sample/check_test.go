@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-func TestPageCacheIsNoMemoryUsage(t *testing.T) {
+func TestCachesAreNoMemoryUsage(t *testing.T) {
 	for _, l := range layouts {
 		f := newFixture(t, l)
 		s, now := f.sampler(Options{})
-		f.set(1, counters{memory: 53, active: 44, inactive: 3})
+		f.set(1, counters{memory: 63, active: 44, inactive: 3, kernel: 10})
 		one(t, s, *now, target(1))
 		*now = now.Add(time.Second)
 		if got, _ := one(t, s, *now, target(1)); got.MemoryBytes != 6 {

@@ -58,7 +58,7 @@ type counters struct {
 	cpu                time.Duration
 	periods, throttled int
 	memory, inactive   int
-	active             int
+	active, kernel     int
 	// quota is in µs per 100 ms period, and limit is the memory limit. Zero
 	// means none.
 	quota, limit int
@@ -120,7 +120,7 @@ func (f *fixture) set(n int, c counters) {
 		f.write(dir(0)+"/cpu.stat", fmt.Sprintf("usage_usec %d\nuser_usec 1\nsystem_usec 1\nnr_periods %d\nnr_throttled %d\nthrottled_usec 9\n", c.cpu.Microseconds(), c.periods, c.throttled))
 		f.write(dir(0)+"/cpu.max", quota+" 100000\n")
 		f.write(dir(0)+"/memory.current", fmt.Sprintln(c.memory))
-		f.write(dir(0)+"/memory.stat", fmt.Sprintf("anon 1\nfile 2\ninactive_file %d\nactive_file %d\nslab 3\n", c.inactive, c.active))
+		f.write(dir(0)+"/memory.stat", fmt.Sprintf("anon 1\nfile 2\ninactive_file %d\nactive_file %d\nslab 3\nslab_reclaimable %d\n", c.inactive, c.active, c.kernel))
 		f.write(dir(0)+"/memory.max", limit+"\n")
 		return
 	}
@@ -137,6 +137,7 @@ func (f *fixture) set(n int, c counters) {
 	f.write(dir(1)+"/cpuacct.usage", fmt.Sprintln(c.cpu.Nanoseconds()))
 	f.write(dir(2)+"/memory.usage_in_bytes", fmt.Sprintln(c.memory))
 	f.write(dir(2)+"/memory.stat", fmt.Sprintf("cache 1\nrss 2\ninactive_file 5\ntotal_cache 1\ntotal_inactive_file %d\ntotal_active_file %d\n", c.inactive, c.active))
+	f.write(dir(2)+"/memory.kmem.usage_in_bytes", fmt.Sprintln(c.kernel))
 	f.write(dir(2)+"/memory.limit_in_bytes", fmt.Sprintln(limit))
 }
 
