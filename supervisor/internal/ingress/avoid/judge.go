@@ -92,6 +92,9 @@ type judge struct {
 	bound     bool
 	responses uint64
 	rate      float64
+	// hasRate is false after the first observation, which may cover all the time that the daemon was down.
+	// Its rate would make the tests of an avoided instance minutes apart.
+	hasRate bool
 }
 
 // observe updates the evidence, and decides which instances to avoid.
@@ -123,6 +126,7 @@ func (j *judge) observe(now time.Time, site lbconfig.Site, seen map[server]obser
 	}
 	j.rate = float64(sent) / min(max(now.Sub(j.now).Seconds(), 0.1), 1)
 	j.records = records
+	j.hasRate = !j.now.IsZero()
 	j.now = now
 	j.bound = site.Ingress.BindsClients()
 
@@ -280,7 +284,7 @@ func (j *judge) decide(r *record, siblings []*record) {
 	case r.out:
 		testDue := j.bound && j.now.Sub(r.outAt) >= pause
 		r.out = r.passed < testsToPass && !testDue
-	case proven && spare:
+	case proven && spare && j.hasRate:
 		if r.since.IsZero() {
 			r.since = j.now
 			r.usual = usualLatency(siblings)
