@@ -24,12 +24,12 @@ local CHANCE = 1.5
 local LOSING, DESERTED = 0.5, 0.75
 -- The number of clients over which that fraction is averaged.
 local LEAVING_MEMORY = 16
+-- The late responses that precede such a loss if its cause is a queue. An outage has none.
+local SLOWED = 6
 -- A limit costs throughput if it leaves less than this fraction, and this many times the square root less.
 local COLLAPSE, COLLAPSE_CHANCE = 0.5, 2
 -- The seconds over which the usual rate is averaged.
 local RATE_MEMORY = 30
--- The late responses that precede such a loss if its cause is a queue. An outage has none.
-local SLOWED = 6
 -- The multiple of the time after which clients leave from which a client counts as patient.
 local PATIENT = 1.2
 
@@ -38,7 +38,7 @@ typedef struct {
     double measured_at, full, full_since, in_a_row; /* full is the latest result, which in_a_row measurements had */
     double queued_at, short_at, shorts;             /* shorts counts the latest measurements that were evidence */
     double busy, offered, site_responses;           /* all hosts' rates; see M.measured */
-    double unlimited_responses;                     /* site_responses when the limit started */
+    double unlimited_responses;                     /* see M.limited */
     double at, responses, work, offered_work;       /* this host's rates of about the last second, as of a time */
     double usual_count, usual_span, arrived_at;     /* an instance's requests and the seconds while the site was calm */
     double leaving, patience;
@@ -131,7 +131,7 @@ function M.is_patient(e, seconds)
     return seconds > PATIENT * e.patience
 end
 
--- limited records that a limit starts.
+-- limited records the throughput with which a limit is compared.
 function M.limited(e)
     e.unlimited_responses = e.site_responses
 end

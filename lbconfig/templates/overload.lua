@@ -296,6 +296,8 @@ function M.answered(attempt, now, may_bypass)
     if q.has_ghosts and not is_unlimited(attempt) then
         q.has_ghosts = false
         limit.restart_round(q.limit, now)
+        -- The throughput that the ghosts have cost is no fault of the limit.
+        evidence.limited(q.evidence)
     end
     learn(attempt, took)
 end
