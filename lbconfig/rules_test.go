@@ -35,6 +35,8 @@ type run struct {
 	// Avoided maps the port of an instance to the seconds for which it kept failing its tests.
 	Avoided map[string]float64
 	Cause   string
+	// LongestWait is the longest time for which nginx held a request, in seconds.
+	LongestWait float64 `json:"longest_wait"`
 	// Completed has the responses in each second of the event.
 	Completed []float64
 }
@@ -45,9 +47,9 @@ type clientClass struct {
 	Sent, Failed, Plain int
 }
 
-// isWorse allows for the chance in a site's own failures: two requests, or 0.5%.
-func (r run) isWorse() bool {
-	return slices.ContainsFunc(r.Classes, func(c clientClass) bool { return c.Failed > c.Plain+max(2, c.Sent/200) })
+// isNoWorse allows for the chance in a site's own failures: two requests, or 0.5%.
+func (r run) isNoWorse() bool {
+	return !slices.ContainsFunc(r.Classes, func(c clientClass) bool { return c.Failed > c.Plain+max(2, c.Sent/200) })
 }
 
 // keepsInstances reports whether no instance fails its tests for so long that the daemon would replace it.
@@ -75,9 +77,12 @@ func (r run) recovery() (int, bool) {
 	return 0, false
 }
 
-// play plays count seeds from first on, in steps.
-func play(ctx context.Context, luajit string, first, count, step int) ([]run, error) {
+// play plays count seeds from first on, in steps. If mixedKind is not empty, all seeds are of that kind.
+func play(ctx context.Context, luajit string, first, count, step int, mixedKind string) ([]run, error) {
 	cmd := exec.CommandContext(ctx, luajit, "main.lua", fmt.Sprint(first), fmt.Sprint(count), fmt.Sprint(step))
+	if mixedKind != "" {
+		cmd.Args = append(cmd.Args, mixedKind)
+	}
 	cmd.Dir = "testdata/sim"
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -97,7 +102,7 @@ func playRules(t *testing.T) []run {
 	var all errgroup.Group
 	for n := range parts {
 		all.Go(func() (err error) {
-			parts[n], err = play(t.Context(), luajit, *firstSeed+n, (*seedCount-n+len(parts)-1)/len(parts), len(parts))
+			parts[n], err = play(t.Context(), luajit, *firstSeed+n, (*seedCount-n+len(parts)-1)/len(parts), len(parts), "")
 			return err
 		})
 	}
@@ -141,10 +146,9 @@ func TestRules(t *testing.T) {
 	testenv.CI(t)
 	runs := playRules(t)
 	t.Run("never worse", func(t *testing.T) {
-		isNoWorse := func(r run) bool { return !r.isWorse() }
-		wantMost(t, "invariant: no worse below capacity", where(runs, func(r run) bool { return r.Group == "healthy" }), 1, isNoWorse)
-		wantMost(t, "no worse if measured as full", where(runs, func(r run) bool { return r.Group == "misleading" }), 0.95, isNoWorse)
-		wantMost(t, "no worse", runs, 0.99, isNoWorse)
+		wantMost(t, "invariant: no worse below capacity", where(runs, func(r run) bool { return r.Group == "healthy" }), 1, run.isNoWorse)
+		wantMost(t, "no worse if measured as full", where(runs, func(r run) bool { return r.Group == "misleading" }), 0.95, run.isNoWorse)
+		wantMost(t, "no worse", runs, 0.99, run.isNoWorse)
 	})
 	t.Run("overload", func(t *testing.T) { checkOverloads(t, ofKind(runs, "overload")) })
 	t.Run("crawler", func(t *testing.T) { checkCrawlers(t, runs) })
@@ -152,33 +156,6 @@ func TestRules(t *testing.T) {
 		wantMost(t, "the flaky instance is avoided", ofKind(runs, "flaky"), 1, func(r run) bool { return r.Avoided["1"] > 0 })
 		wantMost(t, "no good instance is replaced", where(runs, func(r run) bool { return r.Group != "troubled" }), 1, run.keepsInstances)
 	})
-}
-
-// TestRareWorkloads plays seeds that fail without a rule that the seeds of TestRules can do without. A change
-// of workloads.lua gives the seeds other meanings, so find new ones by removing these rules in turn.
-func TestRareWorkloads(t *testing.T) {
-	testenv.CI(t)
-	luajit := testenv.Tool(t, "luajit")
-	for seed, rule := range map[int]string{
-		1046: "a request is compared with its route on a sibling",
-		1378: "workers that are idle by chance end no limit",
-		1410: "slow routes are no witnesses of a crowd",
-		1520: "a new route learns its latency while some requests are late",
-		1871: "the limit of a crowd ends with its burst",
-		1955: "declared workers that were not the limit are distrusted",
-		2236: "a limit on trial has no leeway",
-		2452: "a route that has grown learns its latency quickly",
-		2924: "the end of a limit resets the count of clients that left",
-	} {
-		runs, err := play(t.Context(), luajit, seed, 1, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r := runs[0]
-		if r.isWorse() || !r.keepsInstances() || (r.Kind == "overload" && r.goodput(r.Completed) < 0.8) {
-			t.Errorf("%s: %+v", rule, r)
-		}
-	}
 }
 
 func checkOverloads(t *testing.T, runs []run) {

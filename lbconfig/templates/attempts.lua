@@ -51,21 +51,30 @@ local function close(attempt)
     attempt.site, attempt.instance = false, false
 end
 
+-- close_abandoned closes the attempts whose clients have left.
+function M.close_abandoned()
+    for n = count, 1, -1 do
+        local attempt = open[n]
+        if is_abandoned(attempt) then
+            avoid.unanswered(attempt, true)
+            overload.abandoned(attempt, now())
+            close(attempt)
+        end
+    end
+end
+
 local function sweep(exiting)
     if not exiting and now() < due - SWEEP / 2 then
         return -- this timer was late and has been replaced
     end
+    M.close_abandoned()
     for n = count, 1, -1 do
         local attempt = open[n]
-        local abandoned = is_abandoned(attempt)
-        avoid.unanswered(attempt, abandoned)
+        avoid.unanswered(attempt, false)
         if attempt.site.load.asked_at > 0 and gauge.is_due(attempt.site, now()) then
             gauge.ask(attempt.site, now())
         end
-        if abandoned then
-            overload.abandoned(attempt, now())
-            close(attempt)
-        elseif exiting or (attempt.has_slot and overload.unanswered(attempt, now())) then
+        if exiting or (attempt.has_slot and overload.unanswered(attempt, now())) then
             free_slot(attempt)
         end
     end

@@ -17,13 +17,14 @@ local LATENCY_MEMORY = 8
 -- The limit is useless once MISSES more of the others' requests have missed than met FALLING times the
 -- latency right after the cut.
 local MISSES, FALLING = 3, 0.8
--- It is also useless if the others are late for these seconds after a cut.
-local TRIAL = 12
+-- It is also useless if they are late at this fraction of a level at which they were quick.
+local FAR_BELOW = 0.4
 
 ffi.cdef [[
 typedef struct {
     double limit;             /* 0 while there is none */
     double proven, proven_at; /* the highest level at which other requests were in time */
+    double quick_level;       /* the latest level that has raised the limit, or 0 */
     double latency;           /* of the other requests, unless they were late under a limit */
     double in_time_began;     /* when the latest of them that was in time was sent */
     double slow_at, late_at;  /* the latest request of a slow route that has grown, and the latest late other request */
@@ -61,7 +62,9 @@ end
 function M.late(c, now, level, most_are_late)
     local is_crowded = most_are_late and level > RISE * c.proven + 1 and now - c.slow_at < MEMORY
     if c.limit == 0 and is_crowded and not c.was_useless then
-        c.limit, c.cut_at = math.max(1, CUT * c.proven), 0
+        c.limit, c.cut_at, c.quick_level = math.max(1, CUT * c.proven), 0, 0
+    elseif c.limit > 0 and most_are_late and level < FAR_BELOW * c.quick_level then
+        c.limit, c.was_useless = 0, true
     end
     if c.limit > 0 then
         c.limit, c.late_at = math.max(1, math.min(c.limit, CUT * level)), now
@@ -69,6 +72,11 @@ function M.late(c, now, level, most_are_late)
             c.cut_at, c.cut_latency, c.misses = now, 0, 0
         end
     end
+end
+
+-- abandoned records that a client of the crowd has left. Its request still has a worker, which the level omits.
+function M.abandoned(c)
+    c.quick_level = 0
 end
 
 -- in_time records another request that has met its goal. is_quick is set if it has hardly waited. While
@@ -81,7 +89,7 @@ function M.in_time(c, now, began, level, is_quick, most_are_late)
     c.has_worked = c.limit > 0 and (c.has_worked or is_quick and not most_are_late)
     local may_rise = now - c.late_at > MEMORY or level > c.limit + 1
     if c.limit > 0 and is_quick and may_rise then
-        c.limit = math.max(c.limit, RISE * level + 1)
+        c.limit, c.quick_level = math.max(c.limit, RISE * level + 1), level
     end
 end
 
@@ -96,7 +104,7 @@ function M.answered_late(c, now, began, level)
     elseif began > c.cut_at + c.cut_latency then
         c.misses = c.misses + (now - began > FALLING * c.cut_latency and 1 or -1)
     end
-    if c.misses >= MISSES or now - c.cut_at > TRIAL then
+    if c.misses >= MISSES then
         c.limit, c.was_useless = 0, true
     end
 end

@@ -14,7 +14,9 @@ local IN_A_ROW, FRESH = 3, 1.5
 local BACKGROUND = 8
 -- The range of the declared workers' utilization in which they are the limit.
 local LEAST_BUSY, MOST_BUSY = 0.75, 1.6
--- The factor by which requests must exceed their usual rate, and what those workers can serve.
+-- The seconds of work that those workers must be behind, and the fraction of their capacity that counts as chance.
+local BEHIND, SLACK = 0.4, 0.1
+-- The factor by which requests must exceed their usual rate.
 local OUTRUN = 1.2
 -- The factor by which requests outrun the responses in a surge, and the responses per second below which that is chance.
 local SURGE, SURGE_RATE = 1.5, 5
@@ -27,7 +29,7 @@ local LEAVING_MEMORY = 16
 -- The late responses that precede such a loss if its cause is a queue. An outage has none.
 local SLOWED = 6
 -- A limit costs throughput if it leaves less than this fraction, and this many times the square root less.
-local COLLAPSE, COLLAPSE_CHANCE = 0.5, 2
+local COLLAPSE, COLLAPSE_CHANCE = 0.5, 2.5
 -- The seconds over which the usual rate is averaged.
 local RATE_MEMORY = 30
 -- The multiple of the time after which clients leave from which a client counts as patient.
@@ -37,8 +39,9 @@ ffi.cdef [[
 typedef struct {
     double measured_at, full, full_since, in_a_row; /* full is the latest result, which in_a_row measurements had */
     double queued_at, short_at, shorts;             /* shorts counts the latest measurements that were evidence */
-    double busy, offered, site_responses;           /* all hosts' rates; see M.measured */
-    double unlimited_responses;                     /* see M.limited */
+    double busy, site_responses;                    /* all hosts' rates; see M.measured */
+    double behind;                                  /* the seconds of work that the declared workers have not done */
+    double responses_before;                        /* see M.limited */
     double at, responses, work, offered_work;       /* this host's rates of about the last second, as of a time */
     double usual_count, usual_span, arrived_at;     /* an instance's requests and the seconds while the site was calm */
     double leaving, patience;
@@ -97,8 +100,9 @@ function M.measured(e, now, measurement, is_calm)
         e.full, e.full_since, e.in_a_row = full, now, 0
     end
     e.in_a_row = now - e.measured_at < FRESH and e.in_a_row + 1 or 1
-    e.measured_at = now
-    e.busy, e.offered, e.site_responses = measurement.busy, measurement.offered, measurement.responses
+    local undone = (measurement.offered - math.max(1, measurement.busy) - SLACK) * math.min(FRESH, now - e.measured_at)
+    e.behind = math.max(0, math.min(2 * BEHIND, e.behind + undone))
+    e.measured_at, e.busy, e.site_responses = now, measurement.busy, measurement.responses
     e.full_since = is_calm and e.full_since or now
     if full == M.CPU and now - e.full_since > BACKGROUND then
         e.is_background = true
@@ -133,12 +137,12 @@ end
 
 -- limited records the throughput with which a limit is compared.
 function M.limited(e)
-    e.unlimited_responses = e.site_responses
+    e.responses_before = e.site_responses
 end
 
 -- has_lost_throughput reports whether all hosts get far fewer responses than before the limit, also allowing for chance.
 function M.has_lost_throughput(e)
-    local before = e.unlimited_responses
+    local before = e.responses_before
     return e.site_responses < math.min(COLLAPSE * before, before - COLLAPSE_CHANCE * math.sqrt(before))
 end
 
@@ -170,21 +174,22 @@ local function has_risen(e, rate, instances)
     return rate > OUTRUN * usual + math.sqrt(usual)
 end
 
--- find returns the evidence that a site is full, or nil. CPU and WORKERS can have other causes than requests, so
--- they need more requests per second than is usual for the instances in service. If rate is false, they do not count.
-function M.find(e, now, rate, instances)
-    if M.is_queued(e, now) then
-        return M.QUEUE
-    elseif loses_clients(e, DESERTED) then
-        return M.LOSS
-    elseif not rate or not has_risen(e, rate, instances) then
+-- find returns QUEUE or LOSS if that shows a site to be full, and otherwise nil.
+function M.find(e, now)
+    return (M.is_queued(e, now) and M.QUEUE) or (loses_clients(e, DESERTED) and M.LOSS) or nil
+end
+
+-- find_in_surge returns CPU, WORKERS or nil. Those can have other causes than requests, so they need more
+-- requests per second than is usual for the instances in service.
+function M.find_in_surge(e, now, rate, instances)
+    if not has_risen(e, rate, instances) then
         return nil
     elseif now - e.short_at < FRESH then
         return M.CPU
     end
     local busy = utilization(e, now)
     local are_busy = busy > LEAST_BUSY and busy < MOST_BUSY
-    return are_busy and e.offered > OUTRUN * math.max(1, busy) and M.WORKERS or nil
+    return are_busy and e.behind > BEHIND and M.WORKERS or nil
 end
 
 -- lasts reports whether a site that was found full for a reason is still full, now that its requests are limited.

@@ -4,7 +4,8 @@
 -- have work. It is adjusted after each round of requests. Each host finds its own limit from the latency
 -- that all hosts cause, so hosts need not coordinate.
 --
--- A new limit is on trial: if its requests miss their goals although few are ahead of them, the delay was no queue.
+-- A new limit is on trial: if its requests are about as late as the backlog was, although few are ahead of them,
+-- the delay was no queue. They need not meet their goals, because other hosts may still have a backlog.
 local ffi = require "ffi"
 local M = {}
 
@@ -12,7 +13,9 @@ local M = {}
 local ROUND, ROUND_SECONDS = 6, 0.25
 -- The fraction of a round's requests for which it waits, and the multiple of its goal after which a request is overdue.
 local AWAITED, OVERDUE = 0.9, 2
--- A trial does not wait for a late request, and assumes that it takes this multiple of its goal.
+-- A trial passes if its requests take this fraction of the backlog's latency.
+local QUICKER = 0.5
+-- A trial does not wait for a request that takes longer, and assumes that it takes this multiple of what would pass.
 local ASSUMED = 1.5
 -- The multiple of the goal after which a round has lost requests, as it does if a worker is killed.
 local LOST = 10
@@ -25,6 +28,7 @@ ffi.cdef [[
 typedef struct {
     double value;    /* 0 while there is no limit */
     bool has_worked; /* the trial is over */
+    struct { double count, ratio; } backlog; /* the responses to requests from before the limit */
     struct { double from, first_at, sent, ended, count, depth, ratio; } round;
 } supervisord_limit;
 ]]
@@ -39,7 +43,18 @@ end
 -- start starts with the limit at which an instance with a throughput meets a goal.
 function M.start(l, now, throughput, goal)
     l.value, l.has_worked = math.max(1, AIM * goal * throughput), false
+    l.backlog.count, l.backlog.ratio = 0, 0
     M.restart_round(l, now)
+end
+
+-- drained records the response to a request from before the limit. ratio is its latency as a multiple of its goal.
+function M.drained(l, ratio)
+    l.backlog.count, l.backlog.ratio = l.backlog.count + 1, l.backlog.ratio + ratio
+end
+
+-- passing_ratio returns the highest ratio with which a trial passes.
+local function passing_ratio(l)
+    return math.max(1, QUICKER * l.backlog.ratio / math.max(1, l.backlog.count))
 end
 
 local function is_round_full(l, now, instances)
@@ -61,9 +76,9 @@ function M.join(l, now, instances, goal)
     return round.from
 end
 
--- is_overdue reports whether a round should stop waiting for a request. ratio is its latency as a multiple of its goal.
+-- is_overdue reports whether a round should stop waiting for a request.
 function M.is_overdue(l, ratio)
-    return ratio > (l.has_worked and OVERDUE or 1)
+    return ratio > (l.has_worked and OVERDUE or passing_ratio(l))
 end
 
 function M.has_spare_capacity(l)
@@ -73,8 +88,8 @@ end
 -- adjust returns "met" or "missed", or "useless" if requests are late although few were ahead of them.
 local function adjust(l, depth, ratio)
     local used = math.min(l.value, depth)
+    l.has_worked = l.has_worked or ratio <= passing_ratio(l)
     if ratio <= 1 then
-        l.has_worked = true
         l.value = math.max(l.value, used * math.min(MOST_RISE, math.max(LEAST_RISE, AIM / ratio)) + STEP)
         return "met"
     elseif not l.has_worked and depth <= l.value + 1 then
@@ -93,7 +108,9 @@ function M.record(l, now, instances, round_from, depth, ratio)
     end
     round.ended = round.ended + 1
     if ratio then
-        ratio = not l.has_worked and ratio > 1 and math.max(ratio, ASSUMED) or ratio
+        if not l.has_worked and ratio > passing_ratio(l) then
+            ratio = math.max(ratio, ASSUMED * passing_ratio(l))
+        end
         round.count, round.depth, round.ratio = round.count + 1, round.depth + depth, round.ratio + ratio
     end
     if not is_round_full(l, now, instances) or round.ended < AWAITED * round.sent then

@@ -60,7 +60,7 @@ local records
 
 function M.start()
     groups.start()
-    records = ffi.cast("supervisord_load *", inflight.map("load 3", ffi.sizeof("supervisord_load")))
+    records = ffi.cast("supervisord_load *", inflight.map("load 4", ffi.sizeof("supervisord_load")))
 end
 
 function M.record(name)
@@ -176,8 +176,10 @@ local function judge(attempt, now, is_late)
         judge_other(attempt, now, is_late)
     end
     if is_late and q.late > MOST and q.limit.value == 0 and not others_are_in_time(q, now) then
-        local is_plausible = now - q.useless_at > DISTRUST and are_all_late(q, now)
-        local reason = evidence.find(q.evidence, now, is_plausible and groups.rate(q.traffic), in_service(attempt.site))
+        local reason = evidence.find(q.evidence, now)
+        if not reason and now - q.useless_at > DISTRUST and are_all_late(q, now) then
+            reason = evidence.find_in_surge(q.evidence, now, groups.rate(q.traffic), in_service(attempt.site))
+        end
         if reason then
             start_limit(attempt, now, reason)
         end
@@ -199,7 +201,10 @@ local function end_in_round(attempt, now, is_witness)
     local is_late_alone = attempt.cause and ratio > 1 and others_are_in_time(q, now)
     local counts = is_witness and not is_late_alone
     local result = limit.record(q.limit, now, #attempt.site.members, round, attempt.depth / attempt.leeway, counts and ratio or nil)
-    local is_useless = result == "useless" or (result == "missed" and evidence.has_lost_throughput(q.evidence))
+    -- Clients that leave cost throughput too, unless the limit has no other evidence than those.
+    local has_other_cause = q.reason ~= evidence.LOSS and evidence.is_losing(q.evidence)
+    local is_costly = result == "missed" and evidence.has_lost_throughput(q.evidence) and not has_other_cause
+    local is_useless = result == "useless" or is_costly
     if is_useless and not evidence.is_queued(q.evidence, now) then
         end_limit(q, now, true)
     end
@@ -277,6 +282,10 @@ function M.answered(attempt, now, may_bypass)
         return end_in_round(attempt, now, false)
     end
     q.answered_at = now
+    -- If most clients leave, the few responses are no fair sample of the backlog.
+    if q.limit.value > 0 and q.reason ~= evidence.LOSS and is_unlimited(attempt) and not attempt.cause then
+        limit.drained(q.limit, took / goal_of(attempt))
+    end
     attempt.instance.answered_began = math.max(attempt.instance.answered_began or 0, attempt.began)
     evidence.answered(q.evidence, now, work_of(q, route, attempt.cause), is_late and route.responses > 0)
     -- A crawler that waits longer than the visitors must not hide that they leave.
@@ -306,6 +315,9 @@ end
 function M.abandoned(attempt, now)
     local q = attempt.site.load
     q.ended_at = now
+    if attempt.cause then
+        crowd.abandoned(q.crowd)
+    end
     if not attempt.has_passed then
         evidence.ended(q.evidence, true)
     end

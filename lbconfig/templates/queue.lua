@@ -8,6 +8,7 @@
 -- Each worker has its own lines. Workers cannot signal each other, so each polls for free slots.
 local ffi = require "ffi"
 local semaphore = require "ngx.semaphore"
+local attempts = require "supervisord_attempts"
 local avoid = require "supervisord_avoid"
 local evidence = require "supervisord_evidence"
 local groups = require "supervisord_groups"
@@ -184,11 +185,11 @@ end
 local function free_slots(site, most, goes_first)
     local free, shared, all = {}, nil, 0
     for _, s in ipairs(site.members) do
-        local n = math.max(0, most - occupied(s, goes_first))
-        free[s.address], all = n, all + n
-        local share = share_of(site, s)
+        local taken, share = occupied(s, goes_first), share_of(site, s)
+        free[s.address] = math.max(0, most - taken)
+        all = all + free[s.address]
         if share > 0 then
-            shared = (shared or 0) + math.max(0, share * most - occupied(s, goes_first))
+            shared = (shared or 0) + math.max(0, share * most - taken)
         end
     end
     return free, shared or all
@@ -259,6 +260,8 @@ local function poll()
     end
     polling = true
     while held > 0 do
+        -- A client that leaves frees its slot immediately, so the order must change before the slot is taken again.
+        attempts.close_abandoned()
         for name, line in pairs(lines) do
             if line.length == 0 then
                 lines[name] = nil

@@ -2,7 +2,7 @@
 --
 -- Run it in this directory:
 --
---   luajit main.lua FIRST_SEED COUNT [STEP]
+--   luajit main.lua FIRST_SEED COUNT [STEP [MIXED_KIND]]
 jit.opt.start("maxtrace=8000", "maxmcode=16384")
 local play = require "play"
 local workloads = require "workloads"
@@ -36,7 +36,7 @@ end
 
 local first, count, step = tonumber(arg[1]), tonumber(arg[2]), tonumber(arg[3] or 1)
 for n = 0, count - 1 do
-    local w = workloads.generate(first + n * step)
+    local w = workloads.generate(first + n * step, arg[4])
     local plain = play(w, true)
     print(report(w, play(w, false), plain))
 end

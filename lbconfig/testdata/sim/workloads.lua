@@ -287,6 +287,61 @@ function troubled.flaky(w)
     w.failing, w.error_rate = 1, 0.1
 end
 
+-- These kinds combine an overload with something else. No seed selects them, so a test must name them.
+local mixed = {}
+
+local function overload(w, limit, to)
+    w.limit, w.hosts, w.patience, w.factor = limit, 1, 10, 3
+    arrive(w, visitors(w), START, to, w.factor * w.capacity - w.usual)
+end
+
+-- Some of a full site's requests are long polls, which arrive steadily.
+function mixed.full_with_polls(w)
+    overload(w, "cpu", STOP)
+    local polls = { class = class(w, "polls", 70, true), path = "/poll", work = w.work / 50, wait = 50, exact = true }
+    arrive(w, polls, 0, STOP, w.capacity / 10)
+end
+
+-- For a moment, all requests of a full site hang.
+function mixed.full_with_hangs(w)
+    overload(w, "cpu", STOP)
+    local hanging = { class = class(w, "hanging", 70, true), work = w.work / 50, wait = 100, exact = true }
+    arrive(w, hanging, START + 20, START + 22, 20 * w.capacity)
+end
+
+-- A dependency slows down just after a site was full. A job may keep the CPU full.
+function mixed.full_then_slow(w)
+    w.limit, w.hosts, w.patience = "cpu", 1, 10
+    w.job_from, w.job_to = START, one_of(0, STOP)
+    local from, slow = START + between(5, 25), between(1, 4)
+    local pages = { class = class(w, "pages", w.patience), work = w.work }
+    function pages.wait(at)
+        return at > from and slow or 0
+    end
+    arrive(w, pages, 0, END, w.usual)
+    arrive(w, pages, START, START + 4, 2 * w.capacity - w.usual)
+end
+
+-- A site was full a while ago, and a job still keeps its CPU full. Clients then start long polls.
+function mixed.full_then_polls(w)
+    overload(w, "cpu", START + 3)
+    w.job_from, w.job_to = START, STOP
+    local polls = { class = class(w, "polls", 22), path = "/poll", work = w.work / 50, wait = 20, exact = true }
+    arrive(w, polls, START + 40, START + 44, 100)
+end
+
+-- A job takes the CPU during a surge, and all requests then take most of their clients' patience.
+function mixed.long_lock(w)
+    w.hosts, w.patience, w.job_from, w.job_to = 1, 30, START, STOP
+    local slow = between(10, 22)
+    local pages = { class = class(w, "pages", w.patience), work = w.work / 20, exact = true }
+    function pages.wait(at)
+        return at > START and slow or w.work
+    end
+    arrive(w, pages, 0, END, w.usual)
+    arrive(w, pages, START, STOP, w.usual)
+end
+
 M.kinds = {}
 for group, kinds in pairs({ healthy = healthy, misleading = misleading, busy = busy, troubled = troubled }) do
     for name, generate in pairs(kinds) do
@@ -297,9 +352,10 @@ table.sort(M.kinds, function(a, b)
     return a.name < b.name
 end)
 
-function M.generate(seed)
+-- generate returns the workload of a seed. name may select one of the mixed kinds.
+function M.generate(seed, name)
     math.randomseed(seed)
-    local kind = M.kinds[seed % #M.kinds + 1]
+    local kind = name and { name = name, group = "mixed", generate = mixed[name] } or M.kinds[seed % #M.kinds + 1]
     local w = {
         seed = seed, kind = kind.name, group = kind.group, classes = {}, requests = {}, failing = 0, ends = END,
         instances = one_of(1, 2, 3, 6), hosts = one_of(1, 1, 3), workers = one_of(2, 4, 8),
