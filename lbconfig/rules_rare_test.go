@@ -29,6 +29,7 @@ func TestRareWorkloads(t *testing.T) {
 	}{
 		{1046, "", "a request is compared with its route on a sibling", run.keepsInstances},
 		{486, "", "a route that is late everywhere counts against no instance", avoidsNone},
+		{600547, "", "requests that still hang do not ration an instance that has recovered", run.isNoWorse},
 		{1378, "", "workers that are idle by chance end no limit", completes(0.8)},
 		{1410, "", "slow routes are no witnesses of a crowd", run.isNoWorse},
 		{1520, "", "a new route learns its latency while some requests are late", run.isNoWorse},
@@ -48,6 +49,8 @@ func TestRareWorkloads(t *testing.T) {
 		{201424, "", "clients that leave do not flood the instances", completes(0.9)},
 		{2452, "", "a route that has grown learns its latency quickly", run.isNoWorse},
 		{2924, "", "the end of a limit resets the count of clients that left", run.isNoWorse},
+		{500278, "", "clients that leave start no second limit after a useless one", run.isNoWorse},
+		{502720, "", "one patient client that leaves does not make the others wait", run.isNoWorse},
 		{1, "full_with_polls", "a long poll frees its slot, and idle capacity raises the limit", completes(0.8)},
 		{5, "full_with_hangs", "requests that hang free their slots", completes(0.8)},
 		{6, "full_then_slow", "a limit that costs throughput ends", run.isNoWorse},

@@ -524,6 +524,11 @@ function M.steer(site, s, client)
     if h.avoided then
         return instead_of(site, s, client)
     elseif not client and is_rationed(s) then
+        -- Requests from before a recovery may hang for a minute, so they must not use up the ration.
+        if h.since > 0 and now() > h.test_at then
+            h.test_at = now() + PAUSES[1]
+            return s
+        end
         return lowest(siblings(site, s, is_free), load_of) or s
     end
     return s

@@ -127,7 +127,7 @@ end
 
 -- left records how long a client has waited for an instance whose requests have no limit.
 function M.left(e, seconds)
-    e.patience = math.max(seconds, e.patience - e.patience / LEAVING_MEMORY)
+    e.patience = e.patience == 0 and seconds or e.patience + (seconds - e.patience) / LEAVING_MEMORY
 end
 
 -- is_patient reports whether a client that has waited for some seconds is more patient than those that left.

@@ -32,7 +32,7 @@ local OVERTAKEN = 2
 local WAIT_SCALE, MOST_LEEWAY = 6, 3
 -- The limit ends after these seconds without the end of a request, or without a held request.
 local SILENT, CALM = 3, 5
--- The seconds after a useless limit in which only certain evidence starts another.
+-- The seconds after a useless limit in which only stronger evidence starts another.
 local DISTRUST = 60
 -- The seconds after a held request during which a limit counts as binding.
 local BINDING = 1
@@ -163,7 +163,20 @@ local function judge_other(attempt, now, is_late)
     end
 end
 
--- judge records whether a request was late. A limit that was useless is not tried again for the same delay.
+-- find_evidence returns the evidence that a site is full, or nil. A useless limit is not tried again for the same delay.
+local function find_evidence(site, now)
+    local q = site.load
+    local reason = evidence.find(q.evidence, now)
+    if now - q.useless_at <= DISTRUST then
+        local is_repeated = reason == evidence.LOSS and q.reason == evidence.LOSS
+        return not is_repeated and reason or nil
+    elseif not reason and are_all_late(q, now) then
+        return evidence.find_in_surge(q.evidence, now, groups.rate(q.traffic), in_service(site))
+    end
+    return reason
+end
+
+-- judge records whether a request was late.
 local function judge(attempt, now, is_late)
     local q = attempt.site.load
     attempt.is_judged = true
@@ -176,10 +189,7 @@ local function judge(attempt, now, is_late)
         judge_other(attempt, now, is_late)
     end
     if is_late and q.late > MOST and q.limit.value == 0 and not others_are_in_time(q, now) then
-        local reason = evidence.find(q.evidence, now)
-        if not reason and now - q.useless_at > DISTRUST and are_all_late(q, now) then
-            reason = evidence.find_in_surge(q.evidence, now, groups.rate(q.traffic), in_service(attempt.site))
-        end
+        local reason = find_evidence(attempt.site, now)
         if reason then
             start_limit(attempt, now, reason)
         end
