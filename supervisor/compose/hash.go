@@ -42,6 +42,7 @@ func specHash(s state.Spec) (string, error) {
 	for name, service := range s.Services {
 		// Omitted so that an unchanged file keeps its hash across versions.
 		service.ExplicitGrace = false
+		service.ExplicitDrain = false
 		service.SharedMounts = nil
 		service.Container.Mounts = withoutCopies(service.Container.Mounts)
 		s.Services[name] = service

@@ -154,9 +154,7 @@ func (b *builder) service(name string) state.Service {
 		readDeploy(b.report, p.child("x-deploy"), x, &s)
 	}
 	b.replicas(p, &s, config)
-	if s.Drain = drain; drain == 0 && s.Ingress != nil {
-		s.Drain = state.DefaultDrain
-	}
+	setDrain(&s, drain)
 	b.job(p, &s, config, v.get("x-schedule"))
 	if s.Rehearsal != nil && (!s.Once() || s.Scheduled()) {
 		b.path(p.child("x-deploy", "rehearsal"), "only jobs that run with releases are rehearsed", "")
@@ -165,6 +163,14 @@ func (b *builder) service(name string) state.Service {
 	b.checkService(p, s, config)
 	b.advise(p, s, config)
 	return s
+}
+
+// setDrain sets a service's drain time. written is 0 if the file has none.
+func setDrain(s *state.Service, written time.Duration) {
+	s.Drain, s.ExplicitDrain = written, written == state.DefaultDrain
+	if written == 0 && s.Ingress != nil {
+		s.Drain = state.DefaultDrain
+	}
 }
 
 // job sets the job of a service that runs to completion. schedule may be nil.

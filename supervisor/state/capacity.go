@@ -36,10 +36,18 @@ func (s Service) hasExplicitCPU() bool { return s.Autoscale != nil && s.Autoscal
 // WithSupportedScaling returns a spec whose scaling policies all hosts can store, and a warning for each
 // service that it changed. Older hosts treat CPU thresholds of 80% and 50% as automatic sizing.
 func (c Cluster) WithSupportedScaling(spec Spec) (_ Spec, warnings []string) {
-	if c.Supports(stateformat.Capacity) {
+	if c.Supports(stateformat.Throughput) {
 		return spec, nil
 	}
 	spec.Services = maps.Clone(spec.Services)
+	for name, s := range spec.Services {
+		// No host waits beyond the drain time until all support this field.
+		s.ExplicitDrain = false
+		spec.Services[name] = s
+	}
+	if c.Supports(stateformat.Capacity) {
+		return spec, nil
+	}
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		if !s.hasExplicitCPU() {

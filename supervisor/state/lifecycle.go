@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 )
 
@@ -17,6 +18,15 @@ const (
 	// DatabaseStopGrace leaves time for a final checkpoint or snapshot.
 	DatabaseStopGrace = 5 * time.Minute
 )
+
+// RequestDrain returns the time that a draining instance has for requests whose responses have not started. Unless
+// the file sets drain, that is as long as nginx waits for them. gRPC calls share connections, so they cannot be counted.
+func (s Service) RequestDrain() time.Duration {
+	if s.Ingress == nil || s.Drain != DefaultDrain || s.ExplicitDrain || s.Ingress.Protocol == lbconfig.ProtocolGRPC {
+		return s.Drain
+	}
+	return max(s.Drain, cmp.Or(s.Ingress.Timeouts.Read, lbconfig.DefaultRead))
+}
 
 // GracePeriod returns the time between the stop signal and SIGKILL.
 //

@@ -115,6 +115,9 @@ type Service struct {
 	DependsOn []Dependency `json:"depends_on,omitempty"`
 	// Drain is the time that a draining instance has to finish its requests.
 	Drain time.Duration `json:"drain"`
+	// ExplicitDrain reports whether the file sets drain to exactly DefaultDrain; see RequestDrain. It is part of
+	// no hash, and requires stateformat.Throughput.
+	ExplicitDrain bool `json:"explicit_drain,omitempty"`
 	// ExplicitGrace reports whether the file sets stop_grace_period to exactly
 	// DefaultStopGrace, which turns off the longer defaults; see GracePeriod. It is
 	// part of no hash and needs no format: older daemons always use that period.

@@ -52,4 +52,7 @@ const (
 	Avoidance = 18
 	// HostProofs adds the faults of failures. Its hosts filter their ports, and prove themselves after maintenance.
 	HostProofs = 19
+	// Throughput adds capacities in requests per second, more reasons for scaling decisions, and a drain time that
+	// is written with its default.
+	Throughput = 20
 )

@@ -28,6 +28,7 @@ func meaningless() map[string]string {
 		"Services.Project": "is set only with --project, which the export rejects",
 
 		"Services.Autoscale.ExplicitCPU": "marks the CPU band as written; the band is converted either way",
+		"Services.ExplicitDrain":         "marks the drain time as written; the time is converted either way",
 
 		"Services.Declared": deployed, "Services.Container.Named": deployed, "Services.Container.Digest": deployed,
 		"Services.Database.Address": external, "Services.Database.Backup": external, "Services.Database.Login": external,
