@@ -27,16 +27,18 @@ type decider struct {
 	frames  []autoscale.Frame
 	out, in time.Time
 	last    autoscale.Decision
-	// ofHost is set if instances have no CPU limit; usable then holds their
-	// estimated usable cores. deaf is set if requests are not measured.
+	// ofHost is set if instances have no CPU limit, and deaf if requests are not measured.
 	ofHost, deaf bool
-	usable       float64
+	estimate     autoscale.Estimate
 	// footprint is the estimated memory footprint.
 	footprint autoscale.Footprint
 	retention autoscale.Retention
+	own       autoscale.OwnUsage
 	parking   autoscale.Parking
 	// waiting is the number of queued requests at the previous observation.
 	waiting float64
+	// responses holds the recent responses per second, in total and per instance.
+	responses [][2]float64
 }
 
 // withDefaults returns a decider for `x-autoscale: {min: 1, max: 60}`, with
@@ -87,18 +89,30 @@ func (d *decider) Count(l autoscaletest.Look) int {
 		f.Use[autoscale.Requests] = max(0, l.Served+(l.Waiting-d.waiting)/d.Every().Seconds())
 		d.waiting = l.Waiting
 		f.Use[autoscale.InFlight] = max(0, math.Round(busy+l.Waiting+math.Sqrt(busy)*d.noise.NormFloat64()))
+		each := l.Served / float64(max(1, l.Ready))
+		for _, i := range l.Instances {
+			if l.Waiting > 0 {
+				// The busiest instance has the requests in flight.
+				each = max(each, i.Served)
+			}
+		}
+		d.responses = append(d.responses[max(0, len(d.responses)-3):], [2]float64{l.Served, each})
+		for _, r := range d.responses {
+			f.Served, f.ServedEach = f.Served+r[0]/float64(len(d.responses)), f.ServedEach+r[1]/float64(len(d.responses))
+		}
+		d.own.Mark(d.policy, &f)
 	}
 	d.retention.Mark(d.policy, &f)
 	d.frames = append(d.frames, f)
 	if span := int(d.policy.Span()/d.Every()) + 2; len(d.frames) > 2*span {
 		d.frames = append(d.frames[:0], d.frames[len(d.frames)-span:]...)
 	}
-	d.usable = autoscale.Estimate{Cores: d.usable}.After(d.policy, d.frames, d.ofHost).Cores
+	d.estimate = d.estimate.After(d.policy, d.frames, d.ofHost)
 	d.footprint = d.footprint.After(d.policy, f)
 	in := autoscale.Input{
 		Now: now, Policy: d.policy, Desired: l.Desired, Ready: l.Ready, Starting: l.Desired - l.Ready,
 		Frames: d.frames, LastOut: d.out, LastIn: d.in, TimeToServe: d.serves,
-		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.usable,
+		OfHost: autoscale.PerMetric[bool]{autoscale.CPU: d.ofHost}, UsableCores: d.estimate.Cores, UsableRequests: d.estimate.Requests,
 		HostsFull: l.HostsFull, Rolling: l.Rolling, MemoryNotShared: d.footprint.Use > 0,
 	}
 	decision := autoscale.Decide(d.parking.Allow(in, l.Parked))

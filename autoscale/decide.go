@@ -1,6 +1,7 @@
 package autoscale
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -51,6 +52,8 @@ type evaluation struct {
 	queues   queues
 	capacity capacity
 	demand   demand
+	// throughput is known only to the model.
+	throughput throughput
 	// byMemory is the usage in cores at which memory limits an instance, or 0.
 	byMemory float64
 	// bands holds the operator's thresholds that apply.
@@ -96,6 +99,9 @@ func consider(input Input) evaluation {
 		c.h.frames = c.h.last(input.Policy.Span())
 		c.queues = queuesOf(c.h)
 		c.capacity, c.demand = c.queues.capacity(c.UsableCores, c.OfHost[CPU]), c.queues.demand(c.TimeToServe)
+		if c.modeled {
+			c.throughput = c.queues.throughput(c.UsableRequests)
+		}
 		if c.modeled && !c.OfHost[Memory] {
 			c.byMemory = c.h.byMemory()
 		}
@@ -176,7 +182,20 @@ func (c *evaluation) votesOut() (votes []vote) {
 			votes = append(votes, v)
 		}
 	}
+	if n := c.testCount(); n > min(c.Ready, c.Desired) {
+		formula := fmt.Sprintf("%d + 1 = %d", n-1, n)
+		votes = append(votes, vote{wanted: n, stood: n, metric: byTest, formula: formula, futile: c.futileFor(CPU)})
+	}
 	return votes
+}
+
+// testCount returns Frame.TestCount if that has been set for the time that a scale-out requires, and otherwise 0.
+func (c *evaluation) testCount() int {
+	isExplained := func(f Frame) bool { return f.TestCount == 0 }
+	if c.Policy.Bands[CPU] == (Band{}) || slices.ContainsFunc(c.h.last(c.Policy.Out.span()), isExplained) {
+		return 0
+	}
+	return c.h.newest().TestCount
 }
 
 // shrink decides if nothing calls for more instances. The model and all
@@ -193,6 +212,7 @@ func (c *evaluation) shrink() {
 		c.d.Metric = v.metric
 		c.d.Formula = v.formula
 		c.d.Arriving = v.arriving
+		c.d.Basis.Serves = v.serves
 		c.d.Reason = ReasonWithinBand
 	case c.bands == Bands{}:
 		c.scaleIn(v, ReasonSurplus)

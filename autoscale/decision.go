@@ -66,6 +66,10 @@ type Basis struct {
 	Waiting  int     `json:"waiting,omitzero"`
 	// Needed is the model's count for the current load without headroom.
 	Needed int `json:"needed,omitzero"`
+	// Serves is the requests per second that an instance can serve, if that decided instead of the CPU.
+	Serves float64 `json:"serves,omitzero"`
+	// Handled is the most requests per second that an instance has served, if that limited a scale-in.
+	Handled float64 `json:"handled,omitzero"`
 	// PeakFor is how much longer a past peak calls for headroom, or 0 if none does.
 	PeakFor time.Duration `json:"peak_for,omitzero"`
 	// Connections is set if a database's connections limited the count.
@@ -74,12 +78,17 @@ type Basis struct {
 	IdleMemory float64 `json:"idle_memory,omitzero"`
 	// CheckCPU is the highest recent CPU utilization of health checks, which was ignored.
 	CheckCPU float64 `json:"check_cpu,omitzero"`
+	// OwnCPU is the CPU utilization that was ignored because requests do not explain it.
+	OwnCPU float64 `json:"own_cpu,omitzero"`
 	// Killed is the number of kills for running out of memory that called for more instances.
 	Killed int `json:"killed,omitzero"`
 }
 
 // ByModel is the Metric of a decision that the queueing model made.
 const ByModel = "load"
+
+// byTest is the Metric of a decision that tests whether CPU usage is load.
+const byTest = "own_cpu"
 
 // Measure is the per-instance value of one metric at the time of a decision,
 // with its band.
@@ -130,7 +139,7 @@ type Record struct {
 
 // Algorithm identifies the rules of Decide. It is incremented whenever the same
 // input can lead to a different decision.
-const Algorithm = 5
+const Algorithm = 6
 
 // Replay recomputes the decision of r. If r.Algorithm equals Algorithm, the
 // result equals r.Decision.

@@ -45,7 +45,9 @@ type webApp struct {
 	estimate     Estimate
 
 	queue float64
-	most  int
+	// responses holds the responses of each second, in total and per instance.
+	responses [][2]float64
+	most      int
 	// learned is the second in which the true worker limit was first confirmed.
 	learned int
 }
@@ -76,6 +78,11 @@ func (p *webApp) serve(f *Frame, rate float64, d disturbance, noise *rand.Rand) 
 		CPU:      min(1, (p.idle+d.burn+served*p.cpu/n)*(1+0.03*noise.NormFloat64())),
 		Requests: rate,
 		InFlight: max(0, p.queue+d.polls+served*takes+math.Sqrt(served*takes)*noise.NormFloat64()),
+	}
+	p.responses = append(p.responses, [2]float64{served, served / n})
+	recent := p.responses[max(0, len(p.responses)-4):]
+	for _, r := range recent {
+		f.Served, f.ServedEach = f.Served+r[0]/float64(len(recent)), f.ServedEach+r[1]/float64(len(recent))
 	}
 	if p.accepts {
 		f.Queued = p.queue
@@ -116,10 +123,12 @@ func (p webApp) run(t *testing.T, d disturbance, seconds int) (webApp, Decision)
 		in.Frames, in.Rolling = append(in.Frames, f), active.deploy
 		in.Now, in.Desired, in.Ready, in.Starting = f.At, len(readyAt), f.ready(), len(readyAt)-f.ready()
 		p.estimate = p.estimate.After(in.Policy, in.Frames, false)
-		if limit := p.idle + p.cpu*p.workers/(p.cpu+p.wait); p.learned == 0 && math.Abs(p.estimate.Cores/limit-1) < 0.1 {
+		serves := p.workers / (p.cpu + p.wait)
+		isRight := math.Abs(p.estimate.Requests/serves-1) < 0.1 || math.Abs(p.estimate.Cores/(p.idle+p.cpu*serves)-1) < 0.1
+		if p.learned == 0 && isRight {
 			p.learned = s
 		}
-		in.UsableCores = p.estimate.Cores
+		in.UsableCores, in.UsableRequests = p.estimate.Cores, p.estimate.Requests
 		if last = Decide(in); *disturbanceTrace && last.Changes() {
 			t.Logf("%d: %s; %s; capacity %.2f, confirmed %.2f",
 				s, last.Sentence("it"), last.Formula, last.Measures[CPU].Cores, in.UsableCores)
@@ -165,11 +174,11 @@ func TestDisturbancesLeaveNoTrace(t *testing.T) {
 						after, got = p.run(t, d, learned+judged-ends)
 					}
 					if differ(got, want) {
-						t.Errorf("%d instead of %d after %ds, with a capacity of %.2f: %s",
-							got.To, want.To, d.seconds, after.estimate.Cores, got.Formula)
+						t.Errorf("%d instead of %d after %ds, with a capacity of %+v: %s",
+							got.To, want.To, d.seconds, after.estimate, got.Formula)
 					}
-					if p.workers > 1000 && after.estimate.Cores > 0 {
-						t.Errorf("confirmed %.2f cores without a worker limit", after.estimate.Cores)
+					if p.workers > 1000 && after.estimate != (Estimate{}) {
+						t.Errorf("confirmed %+v without a worker limit", after.estimate)
 					}
 				})
 			}
@@ -186,7 +195,7 @@ func TestPauseIsNoCapacity(t *testing.T) {
 		for _, seconds := range []int{4, 8, 12} {
 			p.cpu, p.wait, p.workers, p.start, p.count = 0.002, 0.04, 1e6, 2, 2
 			after, d := p.run(t, disturbance{wait: 1, from: 100, seconds: seconds}, 700)
-			if d.To != 2 || after.most > 6 || after.estimate.Cores > 0 {
+			if d.To != 2 || after.most > 6 || after.estimate != (Estimate{}) {
 				t.Errorf("%s, %ds: at most %d, %+v; %s", name, seconds, after.most, after.estimate, d.Sentence("it"))
 			}
 		}
@@ -297,12 +306,16 @@ func TestShortLockAddsNoInstances(t *testing.T) {
 func TestCapacityIsConfirmedOnlyIfInstancesWereAdded(t *testing.T) {
 	full := waiting(6, 3, 200)
 	full.Queued = 190
-	for count, want := range map[int]float64{6: 0, 9: 0.5} {
+	for count, want := range map[int]Estimate{6: {}, 9: {Requests: 25}} {
 		in := quiet(6).with(between(30, 10, full), newest(10, waiting(count, 1.5, 1.5)))
-		if got := (Estimate{}).After(in.Policy, in.Frames, false); got.Cores != want {
+		for i := range in.Frames {
+			f := &in.Frames[i]
+			f.Served, f.ServedEach = f.Use[Requests], f.Use[Requests]/float64(f.ready())
+		}
+		if got := (Estimate{}).After(in.Policy, in.Frames, false); got != want {
 			t.Errorf("from 6 to %d instances: %+v", count, got)
 		}
-		if got := (Estimate{}).After(in.Policy, in.Frames[len(in.Frames)-30:], false); got.Cores != 0 {
+		if got := (Estimate{}).After(in.Policy, in.Frames[len(in.Frames)-30:], false); got != (Estimate{}) {
 			t.Errorf("without the usage before the queue: %+v", got)
 		}
 	}

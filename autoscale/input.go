@@ -58,13 +58,22 @@ type Frame struct {
 	// CPUs is the mean number of cores that a utilization of 1 represents, or 0
 	// if unknown.
 	CPUs float64 `json:"cpus,omitzero"`
-	// Queued is the number of connections in the instances' accept queues.
+	// Queued is the number of requests that are measured to wait: in the instances' accept queues, or in a load
+	// balancer that has found the instances full.
 	Queued float64 `json:"queued,omitzero"`
+	// Served is the service's responses per second, without errors. ServedEach is the mean of that per instance,
+	// without new instances and weighted by the requests in flight. During a queue, it is the rate of a full instance.
+	Served     float64 `json:"served,omitzero"`
+	ServedEach float64 `json:"served_each,omitzero"`
 	// Jobs and Sockets are the totals of the counted instances. They are set only with a memory threshold.
 	Jobs    int `json:"jobs,omitzero"`
 	Sockets int `json:"sockets,omitzero"`
 	// CheckCPU is the mean CPU utilization of health checks, which Use excludes.
 	CheckCPU float64 `json:"check_cpu,omitzero"`
+	// OwnCPU is the mean CPU utilization that requests do not explain, which Use excludes. TestCount is the count
+	// that should show whether it is load, or 0. See OwnUsage.
+	OwnCPU    float64 `json:"own_cpu,omitzero"`
+	TestCount int     `json:"test_count,omitzero"`
 	// IdleMemory is the part of the memory in Use that thresholds ignore. See Retention.
 	IdleMemory float64 `json:"idle_memory,omitzero"`
 	// Blind is set if some load balancers, or some instances that supply the
@@ -114,8 +123,9 @@ type Input struct {
 	// further instances. Both are 0 if none is parked.
 	Parked      int           `json:"parked,omitzero"`
 	TimeToStart time.Duration `json:"time_to_start,omitzero"`
-	// UsableCores is Estimate.Cores for the earlier frames.
-	UsableCores float64 `json:"usable_cores,omitzero"`
+	// UsableCores and UsableRequests are Estimate.Cores and Estimate.Requests for the earlier frames.
+	UsableCores    float64 `json:"usable_cores,omitzero"`
+	UsableRequests float64 `json:"usable_requests,omitzero"`
 	// Connections is the tightest bound that a database sets, or zero if none is known.
 	Connections ConnectionBound `json:"connections,omitzero"`
 	// HostsFull is set if no host has spare CPU for another instance, so more
@@ -148,6 +158,8 @@ type ConnectionBound struct {
 	PerInstance int `json:"per_instance"`
 	// Instances is the count that fits alongside the other clients and a reserve.
 	Instances int `json:"instances"`
+	// Exhausted is set if the database has run out of connections. A higher count then goes back to Instances.
+	Exhausted bool `json:"exhausted,omitzero"`
 }
 
 // timeToReturn returns the time it takes to undo the removal of an instance.

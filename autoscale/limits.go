@@ -10,6 +10,10 @@ type vote struct {
 	metric, formula string
 	// arriving is the load in fully used instances, or 0 if it was not used.
 	arriving float64
+	// serves is the requests per second of a fully used instance, or 0 if the load is CPU usage.
+	serves float64
+	// handled is Basis.Handled.
+	handled float64
 	// saturated is set if the instances are full, urgent if even the desired
 	// count is above a threshold, and exact if wanted is no guess.
 	saturated, urgent, exact bool
@@ -23,18 +27,27 @@ func (d *Decision) adopt(v vote) {
 	d.Metric = v.metric
 	d.Formula = v.formula
 	d.Arriving = v.arriving
+	d.Basis.Serves, d.Basis.Handled = v.serves, v.handled
 }
 
 // futileFor returns the reason why more instances would not help metric m, or
 // "" if they would. On full hosts, they add no CPU, but they do add memory.
 func (c *evaluation) futileFor(m Metric) Reason {
-	switch from := c.capacity.queueFrom; {
+	switch {
 	case m != Memory && c.HostsFull:
 		return ReasonHostFull
-	case (m == CPU || m == InFlight) && from >= 0 && c.queues.stuck(from, len(c.queues.frames)-1):
+	case (m == CPU || m == InFlight) && c.capacity.queueFrom >= 0 && c.isStuck():
 		return ReasonBottleneck
 	}
 	return ""
+}
+
+// isStuck reports whether added instances have not helped the current queue.
+func (c *evaluation) isStuck() bool {
+	if o := &c.throughput.current; o.isOfRequests() {
+		return o.isFutile
+	}
+	return c.queues.stuck(c.capacity.queueFrom, len(c.queues.frames)-1)
 }
 
 // scaleOut follows the largest vote that can help, subject to the policy.
@@ -103,7 +116,7 @@ func (c *evaluation) scaleIn(v vote, reason Reason) {
 		d.hold(ReasonHostFull)
 	case c.capacity.queueFrom >= 0:
 		d.hold(ReasonQueueing)
-	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired, c.recentlyKilled(),
+	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired, c.recentlyKilled(), c.testCount() > 0,
 		c.Now.Sub(c.capacity.queuedAt) < min(time.Minute, c.Policy.In.span()):
 		d.hold(ReasonStabilizing)
 	default:
@@ -143,14 +156,29 @@ func (c *evaluation) pace(reason Reason) {
 	d.Reason = reason
 }
 
-// limitByConnections cuts a scale-out to what a database has connections for. It never
-// removes an instance, and the minimum takes precedence.
+// limitByConnections cuts a scale-out to what a database has connections for. If the database has run out of them,
+// it also undoes recent scale-outs. The minimum takes precedence.
 func (c *evaluation) limitByConnections() {
-	if most := max(c.Connections.Instances, c.Desired, c.min); c.Connections.Database != "" && c.d.To > most {
-		if c.d.Basis.Connections = c.Connections; c.d.limit(ReasonConnections, most) {
+	most := max(c.Connections.Instances, c.Desired)
+	if c.Connections.Exhausted {
+		most = min(c.Desired, max(c.Connections.Instances, c.fewestRecently()))
+	}
+	if most = max(most, c.min); c.Connections.Database != "" && c.d.To > most {
+		if c.d.Basis.Connections = c.Connections; c.d.limit(ReasonConnections, most) || c.d.To < c.d.From {
 			c.d.Reason = ReasonConnections
 		}
 	}
+}
+
+// fewestRecently returns the lowest count in the history.
+func (c *evaluation) fewestRecently() int {
+	fewest := c.Desired
+	for i := range c.queues.frames {
+		if n := c.queues.frames[i].ready(); n > 0 {
+			fewest = min(fewest, n)
+		}
+	}
+	return fewest
 }
 
 // unready returns the number of desired instances that are not serving. They

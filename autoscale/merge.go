@@ -78,6 +78,8 @@ func (f *Frame) addCounts(part *Frame) {
 	f.Missing += part.Missing
 	f.Warming += part.Warming
 	f.Queued += part.Queued
+	f.Served += part.Served
+	f.ServedEach += part.ServedEach
 	f.Jobs += part.Jobs
 	f.Sockets += part.Sockets
 }

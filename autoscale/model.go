@@ -64,12 +64,31 @@ func (c *evaluation) oneAtATime() float64 {
 	return c.demand.cost / c.queues.usual
 }
 
-// size returns the count for a load in cores, and its formula.
-func (c *evaluation) size(load float64, timeToServe time.Duration) (int, string) {
+// scale is a unit in which the model measures load and capacity.
+type scale struct {
+	demand demand
+	// per is the load of a fully used instance, and takes the seconds for which one request occupies it, or 0.
+	per, takes float64
+	// serves is per if the unit is requests per second, and 0 if it is cores.
+	serves float64
+}
+
+func (c *evaluation) byCPU() scale {
 	per := c.perInstance()
-	margin := c.demand.margin(load, &c.queues.history, or(timeToServe, assumedTimeToServe)+noticeAfter) / per
-	load /= per
-	n := staff(load+margin, cmp.Or(c.demand.cost/per, assumedCost))
+	return scale{demand: c.demand, per: per, takes: c.demand.cost / per}
+}
+
+// byRequests requires a known throughput.
+func (c *evaluation) byRequests() scale {
+	rate := c.throughput.usable
+	return scale{demand: c.queues.arrivals(), per: rate, takes: 1 / rate, serves: rate}
+}
+
+// size returns the count for a load, and its formula.
+func (c *evaluation) size(s scale, load float64, timeToServe time.Duration) (int, string) {
+	margin := s.demand.margin(load, &c.queues.history, or(timeToServe, assumedTimeToServe)+noticeAfter) / s.per
+	load /= s.per
+	n := staff(load+margin, cmp.Or(s.takes, assumedCost))
 	text := fmt.Sprintf("erlang(load %.2f + margin %.2f)", load, margin)
 	if more := c.forObjective(n); more > 0 {
 		n = n + more
@@ -78,68 +97,36 @@ func (c *evaluation) size(load float64, timeToServe time.Duration) (int, string)
 	return n, text
 }
 
-// arriving returns the load for scaling out, in cores, and the lowest such load
+// arriving returns the load for scaling out, and the lowest such load
 // in Out.Stabilization.
-func (c *evaluation) arriving() (now, stood float64) {
+func (c *evaluation) arriving(d demand) (now, stood float64) {
 	window := 1
 	if c.Policy.Out.Window != defaultOutWindow(c.h.every) {
 		window = c.h.count(c.Policy.Out.Window)
 	}
-	now, _ = c.demand.extremes(window, 0)
-	stood, _ = c.demand.extremes(window, int(c.Policy.Out.Stabilization/c.h.every))
+	now, _ = d.extremes(window, 0)
+	stood, _ = d.extremes(window, int(c.Policy.Out.Stabilization/c.h.every))
 	return now, stood
-}
-
-// byThroughput returns the load in cores that the arriving requests amount to at the rate that a full instance
-// serves, or 0 unless the instances are full far below their CPU limit. Such an instance spends much of its CPU
-// time on accepting the requests that it queues, so its usage overstates what it can serve.
-func (c *evaluation) byThroughput() float64 {
-	// Above this fraction of the limit, the usage is the better measure, because it also holds for an uneven load.
-	const mostlyWaiting = 0.25
-	waits := c.capacity.usable > 0 && c.capacity.usable < mostlyWaiting*c.capacity.limit
-	if !waits || !c.lasting() || c.capacity.carried < leastRequests {
-		return 0
-	}
-	// The first frame of a queue is partly from before it, and carried follows slowly.
-	last, frames := len(c.queues.frames)-1, c.h.count(queueProof)-1
-	served := 0.0
-	for i := range frames {
-		served += c.queues.finished(last-i) / float64(frames)
-	}
-	return c.queues.newest().Use[Requests] / max(served, c.capacity.carried) * c.perInstance()
 }
 
 // backlog returns the instances that the queue occupies once new instances
 // serve. A request stays with the instance that got it, so new instances can
 // only relieve the others of new requests.
-func (c *evaluation) backlog(load float64) float64 {
-	from, newest := c.capacity.queueFrom, c.queues.newest()
-	if from < 0 || (!newest.AtLimit() && c.queues.standing(from, len(c.queues.frames)-1)) {
-		return 0
-	}
-	before := &c.queues.frames[max(0, from-c.h.count(queueProof))]
-	isSurge := c.queues.isSurge(from)
-	isPaused := newest.ready() <= before.ready() && newest.cores() < before.cores()/2
-	if isPaused && !isSurge && newest.At.Sub(before.At) < pauseFor {
-		// The instances wait for something else, such as a lock.
+func (c *evaluation) backlog(load float64, s scale) float64 {
+	from, last, newest := c.capacity.queueFrom, len(c.queues.frames)-1, c.queues.newest()
+	if from < 0 || (!newest.AtLimit() && c.queues.standing(from, last)) || c.queues.isPaused(from, last) {
 		return 0
 	}
 	holders := c.queues.frames[from].ready()
 	if newest.AtLimit() {
 		holders = newest.Counted
 	}
-	if isProven := c.lasting() || isSurge; isProven && !newest.AtLimit() && c.capacity.usable == 0 {
-		// The capacity is unknown, so try whether more instances help: twice as many, or enough for the
-		// arriving requests at the rate that an instance has carried. That rate may be far below its capacity.
-		const mostGrowth = 4
-		more := float64(holders)
-		if c.capacity.carried >= leastRequests {
-			enough := math.Floor(newest.Use[Requests] / c.capacity.carried)
-			more = max(more, min(enough, mostGrowth*more))
-		}
-		return max(0, float64(holders)+more-load)
+	isUnknown := !newest.AtLimit() && c.capacity.usable == 0 && c.throughput.usable == 0
+	if isUnknown && (c.lasting() || c.queues.isSurge(from, last)) {
+		// Try whether twice as many instances help.
+		return max(0, 2*float64(holders)-load)
 	}
-	pile := c.queues.waiting(len(c.queues.frames)-1) * c.demand.cost / c.perInstance()
+	pile := c.queues.waiting(last) * s.takes
 	clearIn := min(max(time.Second, c.TimeToServe), verdictAfter).Seconds()
 	return min(max(float64(holders), load), pile/clearIn+max(0, load-float64(newest.ready())))
 }
@@ -151,47 +138,85 @@ func (c *evaluation) lasting() bool {
 
 // modelOut returns the count that the model needs now.
 func (c *evaluation) modelOut() vote {
-	now, stood := c.arriving()
-	now = max(now, c.byThroughput())
-	v := vote{metric: ByModel, arriving: now / c.perInstance(), futile: c.futileFor(CPU), exact: true}
-	v.wanted, v.formula = c.size(now, c.TimeToServe)
-	full := c.out.utilisation(CPU) >= saturation
-	v.saturated = full || c.capacity.queueFrom >= 0
-	if backlog := c.backlog(v.arriving); instances(v.arriving+backlog, 1) > v.wanted {
-		v.wanted, v.formula = instances(v.arriving+backlog, 1), fmt.Sprintf("ceil(load %.2f + queue %.2f)", v.arriving, backlog)
-	}
-	if served := c.served(); full && c.demand.cost == 0 && 2*served > v.wanted {
+	v := c.outBy(c.byCPU())
+	if served := c.served(); c.out.utilisation(CPU) >= saturation && c.demand.cost == 0 && 2*served > v.wanted {
 		// The limit hides the load, and no request rate reveals it.
-		v.wanted = 2 * served
-		v.formula = fmt.Sprintf("2 × %d", served)
-		v.exact = false
+		v.wanted, v.formula, v.exact = 2*served, fmt.Sprintf("2 × %d = %d", served, 2*served), false
+		if c.Policy.Out.Stabilization == 0 {
+			v.stood = v.wanted
+		}
 	}
-	v.formula += fmt.Sprintf(" = %d", v.wanted)
-	if v.stood = v.wanted; c.Policy.Out.Stabilization > 0 {
-		v.stood, _ = c.size(stood, c.TimeToServe)
+	if c.throughput.usable > 0 {
+		if other := c.outBy(c.byRequests()); other.wanted >= v.wanted {
+			other.stood = max(other.stood, v.stood)
+			return other
+		}
 	}
 	return v
 }
 
-// modelIn returns the count that the highest load of the scale-in period needs.
-func (c *evaluation) modelIn() vote {
-	_, high := c.demand.extremes(1, c.h.count(c.Policy.In.span()))
-	v := vote{metric: ByModel, arriving: c.demand.levels[len(c.demand.levels)-1] / c.perInstance()}
-	v.wanted, v.formula = c.size(high, c.timeToReturn())
-	// An instance may saturate anywhere above the usage that it has shown,
-	// unless that is less than one request at a time and its memory is ample.
-	// Approach that in steps.
-	safe := cmp.Or(c.oneAtATime(), 1)
+func (c *evaluation) outBy(s scale) vote {
+	now, stood := c.arriving(s.demand)
+	v := vote{metric: ByModel, arriving: now / s.per, serves: s.serves, futile: c.futileFor(CPU), exact: true}
+	v.wanted, v.formula = c.size(s, now, c.TimeToServe)
+	v.saturated = c.out.utilisation(CPU) >= saturation || c.capacity.queueFrom >= 0
+	if backlog := c.backlog(v.arriving, s); instances(v.arriving+backlog, 1) > v.wanted {
+		v.wanted, v.formula = instances(v.arriving+backlog, 1), fmt.Sprintf("ceil(load %.2f + queue %.2f)", v.arriving, backlog)
+	}
+	v.formula += fmt.Sprintf(" = %d", v.wanted)
+	if v.stood = v.wanted; c.Policy.Out.Stabilization > 0 {
+		v.stood, _ = c.size(s, stood, c.TimeToServe)
+	}
+	return v
+}
+
+// inBy returns the count that the highest load of the scale-in period needs, and that load.
+func (c *evaluation) inBy(s scale) (v vote, high float64) {
+	_, high = s.demand.extremes(1, c.h.count(c.Policy.In.span()))
+	v = vote{metric: ByModel, arriving: s.demand.levels[len(s.demand.levels)-1] / s.per, serves: s.serves}
+	v.wanted, v.formula = c.size(s, high, c.timeToReturn())
+	return v, high
+}
+
+// approach keeps a scale-in from giving an instance much more than it has handled, because it may be full anywhere
+// above that. One request at a time is safe if its memory is ample. high is the load in cores.
+func (c *evaluation) approach(v vote, high float64) vote {
+	handled, safe, unit := c.capacity.proven-c.demand.idle, cmp.Or(c.oneAtATime(), 1), "cores"
+	mostlyWaits := c.capacity.proven < min(busyThread, nearLimit*c.capacity.limit)
+	byRequests := mostlyWaits && c.throughput.carried > 0 && c.queues.usual > 0
+	if byRequests {
+		_, high = c.queues.arrivals().extremes(1, c.h.count(c.Policy.In.span()))
+		handled, safe, unit = c.throughput.carried, 1/c.queues.usual, "requests/s"
+	} else if c.demand.cost > 0 && c.throughput.carried > 0 {
+		// The usage may be that of a JIT compiler or a garbage collector.
+		handled = min(handled, c.throughput.carried*c.demand.cost)
+	}
 	if c.byMemory == 0 && !c.OfHost[Memory] && c.queues.newest().Use[Memory] > ampleMemory {
 		safe = 0
 	}
-	proven := c.capacity.proven - c.demand.idle
-	safe = max(safe, unprovenStep*min(proven, cmp.Or(c.capacity.carried*c.demand.cost, proven)))
-	if c.capacity.usable == 0 && safe > 0 && safe < nearLimit*c.capacity.limit {
-		if n := min(instances(high, safe), c.Desired-1); n > v.wanted {
-			v.wanted = n
-			v.formula = fmt.Sprintf("min(ceil(%.2f cores / %.2f proven), %d − 1)", high, safe, c.Desired)
+	safe = max(safe, unprovenStep*handled)
+	if !byRequests && (safe <= 0 || safe >= nearLimit*c.capacity.limit) {
+		return v
+	}
+	if n := min(instances(high, safe), c.Desired-1); n > v.wanted {
+		v.wanted = n
+		v.formula = fmt.Sprintf("min(ceil(%.2f %s / %.2f proven), %d − 1)", high, unit, safe, c.Desired)
+		if byRequests {
+			v.handled = handled
 		}
+	}
+	return v
+}
+
+// modelIn returns the count that the model needs for the scale-in period.
+func (c *evaluation) modelIn() vote {
+	v, high := c.inBy(c.byCPU())
+	if c.throughput.usable > 0 {
+		if other, _ := c.inBy(c.byRequests()); other.wanted >= v.wanted {
+			v = other
+		}
+	} else if c.capacity.usable == 0 {
+		v = c.approach(v, high)
 	}
 	// An instance without samples may be fully used.
 	missing := 0

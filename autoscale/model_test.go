@@ -243,7 +243,8 @@ func (a app) run(t *testing.T, count, seconds int) (o outcome) {
 		}
 		in.Frames = append(in.Frames, f)
 		in.Now, in.Desired, in.Ready, in.Starting = f.At, len(readyAt), f.ready(), len(readyAt)-f.ready()
-		in.UsableCores = Estimate{Cores: in.UsableCores}.After(in.Policy, in.Frames, false).Cores
+		e := Estimate{Cores: in.UsableCores, Requests: in.UsableRequests}.After(in.Policy, in.Frames, false)
+		in.UsableCores, in.UsableRequests = e.Cores, e.Requests
 		o.last, o.most, o.mostMemory = Decide(in), max(o.most, len(readyAt)), max(o.mostMemory, f.Use[Memory])
 		for ; len(readyAt) < o.last.To; in.LastOut = f.At {
 			readyAt = append(readyAt, s+3)
@@ -335,7 +336,8 @@ func TestLongPollsDoNotScaleAnIdleService(t *testing.T) {
 				f.Use[Requests], f.Use[InFlight] = rate, 6
 			}
 			in.Frames, in.Now, in.Ready = append(in.Frames, f), f.At, in.Desired
-			in.UsableCores = Estimate{Cores: in.UsableCores}.After(in.Policy, in.Frames, false).Cores
+			e := Estimate{Cores: in.UsableCores, Requests: in.UsableRequests}.After(in.Policy, in.Frames, false)
+			in.UsableCores, in.UsableRequests = e.Cores, e.Requests
 			d := Decide(in)
 			if in.Desired = d.To; d.To > 8 || (s == 599 && d.To > 2) {
 				t.Fatalf("%g requests per second, after %ds: %s", rate, s, d.Sentence("it"))

@@ -25,68 +25,133 @@ type queues struct {
 	// usual is the time in seconds that a request is in flight if it does not
 	// queue, or +Inf if unknown.
 	usual float64
+	// usualP50 is the median latency at that time, or 0 if unknown.
+	usualP50 float64
+	// waits holds the requests that queue in each frame.
+	waits []float64
+	// countsResponses is set if the frames have Served.
+	countsResponses bool
 }
 
-// queuesOf applies Little's law to stretches of frames that are long enough to
-// average out chance, and takes the lowest latency as the usual one.
 func queuesOf(h history) queues {
-	const leastFrames, leastInFlight = 5, 100
-	q := queues{history: h, usual: math.Inf(1)}
-	inFlight := 0.0
-	requests := 0.0
-	n := 0
+	q := queues{history: h, usual: math.Inf(1), waits: make([]float64, len(h.frames))}
+	q.findUsual()
+	// long is the number of long requests, such as polls. slowest is the highest recent p95 latency without a queue.
+	var long, slowest float64
+	fade := min(1, float64(h.every)/float64(time.Minute))
 	for i := range h.frames {
 		f := &h.frames[i]
-		if f.Blind {
-			continue
+		q.countsResponses = q.countsResponses || f.Served > 0
+		excess, least := q.excess(f)
+		if q.isQuick(f, slowest) {
+			// Requests that queue would delay the others.
+			long = max(long, excess)
 		}
-		inFlight = inFlight + f.Use[InFlight]
-		requests = requests + f.Use[Requests]
-		n = n + 1
-		last := i == len(h.frames)-1 && math.IsInf(q.usual, 1)
-		longEnough := n >= leastFrames && inFlight >= leastInFlight
-		if requests > 0 && (last || longEnough) {
-			q.usual = min(q.usual, inFlight/requests)
-			inFlight = 0
-			requests = 0
-			n = 0
+		switch {
+		case f.OwnCPU+h.frames[max(0, i-1)].OwnCPU > 0:
+			// The requests wait for a task that new instances would run too.
+		case f.Queued > queueDelay.Seconds()*f.Use[Requests]+float64(f.ready()):
+			q.waits[i] = max(f.Queued, excess-long)
+		case excess-long > least+chance*math.Sqrt(long):
+			q.waits[i] = excess - long
+		default:
+			slowest = max((1-fade)*slowest, f.Use[LatencyP95])
 		}
+		long -= fade * max(0, long-max(0, excess))
 	}
 	return q
 }
 
-// waiting returns the number of requests that queue in frame i, or 0 if chance
-// can explain them.
-func (q *queues) waiting(i int) float64 {
-	f := &q.frames[i]
-	delayed := queueDelay.Seconds() * f.Use[Requests]
-	if f.Queued > delayed+float64(f.ready()) {
-		return f.Queued
+// findUsual applies Little's law to stretches of frames that are long enough to
+// average out chance, and takes the lowest latency as the usual one.
+func (q *queues) findUsual() {
+	const leastFrames, leastInFlight = 5, 100
+	var inFlight, requests, medians float64
+	n := 0
+	for i := range q.frames {
+		f := &q.frames[i]
+		if f.Blind {
+			continue
+		}
+		inFlight += f.Use[InFlight]
+		requests += f.Use[Requests]
+		medians += f.Use[LatencyP50] * f.Use[Requests]
+		n++
+		last := i == len(q.frames)-1 && math.IsInf(q.usual, 1)
+		longEnough := n >= leastFrames && inFlight >= leastInFlight
+		if requests > 0 && (last || longEnough) {
+			if inFlight/requests < q.usual {
+				q.usual, q.usualP50 = inFlight/requests, medians/requests
+			}
+			inFlight, requests, medians, n = 0, 0, 0, 0
+		}
 	}
-	if f.Blind || f.Use[InFlight] <= delayed || math.IsInf(q.usual, 1) {
-		return 0
-	}
-	expected := q.usual * f.Use[Requests]
-	if more := f.Use[InFlight] - expected; more > max(expected, delayed)+chance*math.Sqrt(expected+1) {
-		return more
-	}
-	return 0
 }
 
-// isSurge reports whether more requests explain the queue that started in frame from, which is then
-// no hiccup: they arrive much faster than before, and the instances still serve but make them wait.
-// Long polls leave the other responses as quick as they were, and a lock stops them.
-func (q *queues) isSurge(from int) bool {
+// excess returns the requests in flight beyond those that the usual latency explains, and the least
+// excess that chance cannot explain.
+func (q *queues) excess(f *Frame) (excess, least float64) {
+	if f.Blind || math.IsInf(q.usual, 1) {
+		return 0, 0
+	}
+	expected := q.usual * f.Use[Requests]
+	return f.Use[InFlight] - expected, max(expected, queueDelay.Seconds()*f.Use[Requests]) + chance*math.Sqrt(expected+1)
+}
+
+// isQuick reports whether a frame has responses, and they are no slower than without a queue.
+func (q *queues) isQuick(f *Frame, slowest float64) bool {
+	delay := queueDelay.Seconds()
+	isServing := f.Served > 0 && f.Use[LatencyP50] > 0 && f.Queued == 0 && !f.AtLimit()
+	return isServing && f.Use[LatencyP50] < (1+flat)*q.usualP50+delay && f.Use[LatencyP95] < slowest+delay
+}
+
+// waiting returns the number of requests that queue in frame i, or 0 if chance or long requests can explain them.
+func (q *queues) waiting(i int) float64 { return q.waits[i] }
+
+// served returns the service's responses per second in frame i.
+func (q *queues) served(i int) float64 {
+	if q.countsResponses {
+		return q.frames[i].Served
+	}
+	return q.finished(i) * float64(q.frames[i].ready())
+}
+
+// servedEach returns the responses per second of the busiest instances in frame i.
+func (q *queues) servedEach(i int) float64 {
+	if q.countsResponses {
+		return q.frames[i].ServedEach
+	}
+	return q.finished(i)
+}
+
+// isSurge reports whether more requests explain the queue in the frames [from, i], which is then
+// no hiccup: they arrive much faster than before, and the instances still serve. A lock stops the responses.
+func (q *queues) isSurge(from, i int) bool {
 	const leastRise = 1.5
-	last, calm := len(q.frames)-1, from-q.count(queueProof)
-	if calm <= 0 || from == last || q.waiting(last) <= q.waiting(last-1) {
+	calm := from - q.count(queueProof)
+	if calm <= 0 || from == i || q.waiting(i) <= q.waiting(i-1) {
 		return false
 	}
-	f, usual := q.newest(), q.rate(max(0, calm-q.count(time.Minute)), calm)
+	f, usual := &q.frames[i], q.rate(max(0, calm-q.count(time.Minute)), calm)
 	hasRisen := f.Use[Requests] > leastRise*usual*float64(q.frames[from].ready())
 	isSlower := f.Use[LatencyP95] > q.frames[calm].Use[LatencyP95]+queueDelay.Seconds()
-	isServing := q.finished(last)+q.finished(last-1) > usual
+	isServing := q.finished(i)+q.finished(i-1) > usual
 	return hasRisen && isServing && (isSlower || f.Queued > float64(f.ready()))
+}
+
+// isPaused reports whether the instances do half as much in frame i as before the queue that has just
+// started in frame from. They then wait for something else, such as a lock.
+func (q *queues) isPaused(from, i int) bool {
+	calm := max(0, from-q.count(queueProof))
+	before, f := &q.frames[calm], &q.frames[i]
+	if f.ready() > before.ready() || f.At.Sub(before.At) >= pauseFor || q.isSurge(from, i) {
+		return false
+	}
+	if before.Use[Requests] == 0 {
+		return f.cores() < before.cores()/2
+	}
+	usual := q.rate(max(0, calm-q.count(time.Minute)), calm+1)
+	return min(q.servedEach(i), q.finished(i)) < usual/2
 }
 
 // turnedBlind reports whether requests were counted earlier in the history but are not

@@ -89,6 +89,14 @@ func TestMemoryOfLoadScalesAtItsThreshold(t *testing.T) {
 	}
 }
 
+func TestSentenceHasTheMeasuredUsage(t *testing.T) {
+	in := steady(2, 0).with(memoryBand(Band{Above: 0.8, Below: 0.5}))
+	in = in.with(newest(600, Frame{Counted: 2, Use: Use{CPU: 0.01, Memory: 0.62}, OwnCPU: 0.9, IdleMemory: 0.62}))
+	if why := Decide(in).Sentence("it"); !strings.Contains(why, "cpu is at 91% (1% for its load) and memory at 62% (0% for its load)") {
+		t.Error(why)
+	}
+}
+
 func TestHealthCheckIsNoLoad(t *testing.T) {
 	samples := map[string]Sample{"a": {At: now(), Use: Use{CPU: 1}, CPUCores: 1, CheckCPU: 0.98, Throttled: 1}}
 	f := Gather(now(), policy(), []Member{{ID: "a"}}, samples)

@@ -60,6 +60,9 @@ func (d Decision) because() string {
 		memory := d.Measures[Memory]
 		return memory.is(Memory, share(memory.Out+d.Basis.IdleMemory)) + " regardless of the instance count, so its threshold is ignored"
 	case ReasonConnections:
+		if d.To < d.From {
+			return d.Basis.Connections.String()
+		}
 		return fmt.Sprintf("%s, but %s", d.demandForMore(), d.Basis.Connections)
 	case ReasonWarmingUp:
 		return d.onTheWay()
@@ -80,13 +83,13 @@ func (d Decision) because() string {
 }
 
 // decisive returns the deciding metric and its measure.
-func (d Decision) decisive() (Metric, Measure) {
-	for m, measure := range d.Measures {
-		if d.Metric == Metric(m).String() {
-			return Metric(m), measure
+func (d Decision) decisive() (Metric, shownMeasure) {
+	for m := range metrics {
+		if d.Metric == m.String() {
+			return m, d.shown(m)
 		}
 	}
-	return CPU, Measure{}
+	return CPU, shownMeasure{}
 }
 
 // is describes the formatted value of a metric in words.
@@ -136,6 +139,9 @@ func (d Decision) aboveThreshold() string {
 	if d.Metric == ByModel {
 		return d.load()
 	}
+	if d.Metric == byTest {
+		return d.unexplainedCPU()
+	}
 	m, is := d.decisive()
 	if is.Out <= is.Band.Above {
 		// The decision came from the newest frame or a longer window.
@@ -153,7 +159,7 @@ func (d Decision) belowThreshold() string {
 	ofLimits := " of their limits"
 	for n, measure := range d.Measures {
 		if m := Metric(n); measure.Band != (Band{}) && !m.isLatency() {
-			use = append(use, fmt.Sprintf("%s at %s", m, m.Beside(measure.In, measure.Band.Below)))
+			use = append(use, fmt.Sprintf("%s at %s", m, d.shown(m).brief(m.Beside(measure.In, measure.Band.Below))))
 			lines = append(lines, m.Amount(measure.Band.Below))
 			if !m.OfInstance() {
 				ofLimits = ""
@@ -227,6 +233,9 @@ func (d Decision) unknown() string {
 }
 
 func (d Decision) callsFor() string {
+	if d.Metric == byTest {
+		return ", so one more instance tests whether that is load" + d.cuts()
+	}
 	return fmt.Sprintf(", which calls for %d%s", d.Wanted, d.cuts())
 }
 

@@ -9,6 +9,7 @@ func (c *evaluation) describeIgnored() {
 		b.IdleMemory = rounded(c.h.newest().IdleMemory, 2)
 	}
 	if c.Policy.Bands[CPU] != (Band{}) {
+		b.OwnCPU = rounded(c.h.newest().OwnCPU, 2)
 		frames := c.h.last(c.Policy.In.Window)
 		for i := range frames {
 			b.CheckCPU = max(b.CheckCPU, frames[i].CheckCPU)
@@ -17,11 +18,48 @@ func (c *evaluation) describeIgnored() {
 	}
 }
 
+// shownMeasure is a Measure with the usage that it omits, because that is no load.
+type shownMeasure struct {
+	Measure
+	ignored float64
+}
+
+func (d Decision) shown(m Metric) shownMeasure {
+	ignored := PerMetric[float64]{CPU: d.Basis.OwnCPU, Memory: d.Basis.IdleMemory}
+	return shownMeasure{d.Measures[m], ignored[m]}
+}
+
+func (m shownMeasure) measured() string { return share(rounded(min(1, m.Out+m.ignored), 2)) }
+
+// is describes the measured usage, and the formatted part of it that counts.
+func (m shownMeasure) is(of Metric, counted string) string {
+	if m.ignored == 0 {
+		return m.Measure.is(of, counted)
+	}
+	return fmt.Sprintf("%s, and its load accounts for %s", m.Measure.is(of, m.measured()), counted)
+}
+
+// brief is like is, for a list of metrics.
+func (m shownMeasure) brief(counted string) string {
+	if m.ignored == 0 {
+		return counted
+	}
+	return fmt.Sprintf("%s (%s for its load)", m.measured(), counted)
+}
+
+func (d Decision) unexplainedCPU() string {
+	cpu := d.shown(CPU)
+	return cpu.Measure.is(CPU, cpu.measured()) + " without more requests than usual"
+}
+
 // ignored returns a clause about the usage that did not count as load, or "" if there was none.
 func (d Decision) ignored() string {
 	var parts []string
 	if d.Basis.IdleMemory > 0 && d.Reason != ReasonMemoryNotShared {
-		parts = append(parts, share(d.Basis.IdleMemory)+" memory that instances hold regardless of load")
+		parts = append(parts, "memory that instances hold regardless of load")
+	}
+	if d.Basis.OwnCPU > 0 && d.Metric != byTest {
+		parts = append(parts, "cpu that requests do not explain")
 	}
 	if d.Basis.CheckCPU > 0 {
 		parts = append(parts, "up to "+share(d.Basis.CheckCPU)+" cpu for health checks")

@@ -16,13 +16,16 @@ func (c *evaluation) describe() {
 	c.describeIgnored()
 	b := &c.d.Basis
 	b.Requests, b.Waiting = c.h.newest().Use[Requests], int(c.queues.waiting(len(c.queues.frames)-1))
-	if c.d.Metric != ByModel {
+	if c.d.Metric != ByModel || b.Handled > 0 {
 		return
 	}
-	per := c.perInstance()
-	takes := cmp.Or(c.demand.cost/per, assumedCost)
+	s := c.byCPU()
+	if b.Serves > 0 {
+		s = c.byRequests()
+	}
+	takes := cmp.Or(s.takes, assumedCost)
 	b.Needed = staff(c.d.Arriving, takes)
-	if peak, remains := c.demand.peak(&c.h); peak/per > (1+flat)*c.d.Arriving && staff(peak/per, takes) > b.Needed {
+	if peak, remains := s.demand.peak(&c.h); peak/s.per > (1+flat)*c.d.Arriving && staff(peak/s.per, takes) > b.Needed {
 		b.PeakFor = max(time.Second, remains+max(0, c.Policy.In.span()-peakFor))
 	}
 }
@@ -59,8 +62,12 @@ func (d Decision) load() string {
 	if rate := d.Basis.Requests; rate > 0 {
 		parts = append(parts, fmt.Sprintf("it gets %s requests/s", short(rate, 1)))
 	}
-	cpu := d.Measures[CPU]
-	if usage := share(rounded(cpu.Out, 2)); cpu.Cores > 0 {
+	cpu := d.shown(CPU)
+	if usage := share(rounded(cpu.Out, 2)); d.Basis.Serves > 0 {
+		parts = append(parts, fmt.Sprintf("an instance can serve about %s requests/s", short(d.Basis.Serves, 1)))
+	} else if d.Basis.Handled > 0 {
+		parts = append(parts, fmt.Sprintf("an instance has so far served at most %s requests/s", short(d.Basis.Handled, 1)))
+	} else if cpu.Cores > 0 {
 		parts = append(parts, "cpu is at "+usage+" of the usage at which requests start to wait")
 	} else {
 		parts = append(parts, cpu.is(CPU, usage))
@@ -108,6 +115,10 @@ func (d Decision) demandForMore() string {
 func (b ConnectionBound) String() string {
 	if b.Database == "" {
 		return "its database has no connections for more instances"
+	}
+	if b.Exhausted {
+		return fmt.Sprintf("database %s has run out of connections, and has enough for only %d of its instances (each holds up to %d of the %d)",
+			b.Database, b.Instances, b.PerInstance, b.Limit)
 	}
 	return fmt.Sprintf("database %s has connections for only %d of its instances "+
 		"(each holds %d of the %d, and the rest are in use or reserved)", b.Database, b.Instances, b.PerInstance, b.Limit)

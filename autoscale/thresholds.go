@@ -34,7 +34,7 @@ func (c *evaluation) thresholdOut(m Metric) (vote, bool) {
 		f.silent = c.d.Missing
 	}
 	f.result = instances(c.out.meanLoad(m), f.target) + f.silent
-	now, _ := c.arriving()
+	now, _ := c.arriving(c.demand)
 	last := len(c.queues.frames) - 1
 	rate := c.h.newest().Use[Requests]
 	draining := c.queues.waiting(last) < c.queues.waiting(last-1)
@@ -51,7 +51,7 @@ func (c *evaluation) thresholdOut(m Metric) (vote, bool) {
 	case v.saturated && c.demand.cost > 0 && !c.d.Blind && c.capacity.queueFrom >= 0:
 		v.arriving = load
 		v.exact = true
-		load = max(load, (load+c.backlog(load))*f.target)
+		load = max(load, (load+c.backlog(load, c.byCPU()))*f.target)
 		f = formula{arriving: true, members: load, use: 1, target: f.target, result: instances(load, f.target)}
 	case v.saturated && !draining && 2*served+f.silent > f.result:
 		f.doubled, f.result = served, 2*served+f.silent

@@ -30,12 +30,13 @@ const (
 	usableDrift, inheritedDrift = 0.15, 2
 )
 
-// Estimate is the confirmed capacity of an instance: its CPU usage when requests
-// queue, whatever limits it. A single thread uses one of eight cores, and four
-// workers that mostly wait for a database may use half a core.
+// Estimate is the confirmed capacity of an instance, in the unit that was full when requests queued. A single
+// thread uses one of eight cores, and four workers that mostly wait for a database serve 20 requests per second.
 type Estimate struct {
 	// Cores is 0 if there is no evidence of a capacity below the CPU limit.
 	Cores float64 `json:"cores,omitzero"`
+	// Requests is the requests per second, or 0 if there is no evidence of a limit other than the CPU.
+	Requests float64 `json:"requests,omitzero"`
 	// Inherited is set if the evidence is from an earlier version of the service.
 	Inherited bool `json:"inherited,omitzero"`
 }
@@ -49,16 +50,26 @@ func (e Estimate) After(p Policy, frames []Frame, ofHost bool) Estimate {
 	h := historyUntil(frames[len(frames)-1].At, frames, p.resolved())
 	h.frames = h.last(p.Span())
 	q := queuesOf(h)
-	c := q.capacity(e.Cores, ofHost)
-	drift := usableDrift
-	if c.measured || c.confirmed == 0 {
-		return Estimate{Cores: c.confirmed}
+	c, t := q.capacity(e.Cores, ofHost), q.throughput(e.Requests)
+	switch {
+	case t.measured && !c.measured:
+		return Estimate{Requests: t.confirmed}
+	case c.measured || c.confirmed+t.confirmed == 0:
+		return Estimate{Cores: c.confirmed, Requests: t.confirmed}
 	}
+	drift := usableDrift
 	if e.Inherited {
 		drift = inheritedDrift
 	}
-	if f := h.newest(); f.cores() > e.Cores/2 && f.ready() > p.Min {
-		e.Cores *= 1 + drift*h.every.Hours()
+	e.Cores, e.Requests = c.confirmed, t.confirmed
+	if f := h.newest(); f.ready() > p.Min {
+		factor := 1 + drift*h.every.Hours()
+		if f.cores() > e.Cores/2 {
+			e.Cores *= factor
+		}
+		if f.Use[Requests] > e.Requests*float64(f.ready())/2 {
+			e.Requests *= factor
+		}
 	}
 	return e
 }
@@ -69,9 +80,6 @@ type capacity struct {
 	// requests queue, or 0 if none below the limit is known: a recent guess, or
 	// else confirmed. proven is the highest sustained usage, which fades with age.
 	limit, usable, confirmed, proven float64
-	// carried is proven in requests per second, or 0 if unknown. If requests mostly wait, the
-	// usage says less about them than about a JIT compiler or a garbage collector.
-	carried float64
 	// measured is set if the frames hold the evidence for confirmed.
 	measured bool
 	// queueFrom is the first frame of the current queue, or -1 if there is none.
@@ -86,7 +94,7 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 	c := capacity{limit: 1, confirmed: before, queueFrom: -1}
 	weight := min(0.5, float64(q.every)/float64(queueProof))
 	fade := 1 - float64(q.every)/float64(modelSpan)
-	var sustained, throughput, guess, earlier float64
+	var sustained, guess, earlier float64
 	// tested is set once instances were added. Without that, a full host or database looks the same.
 	var futile, evident, tested bool
 	var single, guessed int
@@ -95,11 +103,6 @@ func (q *queues) capacity(before float64, ofHost bool) capacity {
 		c.limit = cmp.Or(f.CPUs, c.limit)
 		sustained += weight * (f.cores() - sustained)
 		c.proven = max(fade*c.proven, sustained)
-		// Later in a queue, the requests that time out would count as served.
-		if c.queueFrom < 0 || i-c.queueFrom < q.count(queueProof) {
-			throughput += weight * (q.finished(i) - throughput)
-		}
-		c.carried = max(fade*c.carried, throughput)
 		if single++; !f.singleThreaded(ofHost) {
 			single = 0
 		} else if single >= q.count(oneCoreFor) && sustained >= oneCore {
@@ -166,9 +169,11 @@ func (q *queues) plateau(from, i int, proven, earlier float64) (cores float64, e
 	f := &q.frames[i]
 	to := min(i+1, from+q.count(time.Minute))
 	cores, n := q.steady(from, to, func(f *Frame) int { return f.Counted })
-	// The requests in flight at an idle service are long polls or downloads.
-	idle := f.Queued == 0 && cores < leastCPU && f.Use[Requests] <= idleRate*float64(f.ready())
-	if n < q.count(queueProof) || idle || q.standing(from, i) || cores < (1-flat)*proven {
+	// The capacity of instances that mostly wait is their throughput, if that is measured. Without requests, those
+	// in flight at an idle service are long polls or downloads.
+	waits := cores < busyThread && f.Use[Requests] > 0
+	idle := f.Queued == 0 && cores < leastCPU
+	if n < q.count(queueProof) || waits || idle || q.standing(from, i) || cores < (1-flat)*proven {
 		return 0, false
 	}
 	_, n = q.steady(from, to, (*Frame).ready)

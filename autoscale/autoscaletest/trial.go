@@ -59,6 +59,8 @@ type Instance struct {
 	CPU, Throttled float64
 	// CPUCores is the CPU usage in cores.
 	CPUCores float64
+	// Served is the number of responses per second.
+	Served float64
 	// Memory is the fraction of the memory limit in use.
 	Memory float64
 	// Unparked is set if the instance was paused before and is therefore warm.
@@ -265,6 +267,7 @@ func (s *service) sample(i *Instance, at time.Duration, span float64) {
 		i.CPUCores, i.Throttled = i.CPU*s.Threads, 0
 		i.CPU = i.CPUCores / s.Cores
 	}
+	i.Served = i.answered / span
 	i.life = Life{Age: at - i.ServesFrom, Requests: i.life.Requests + i.answered, Rate: i.answered / span}
 	if s.Memory != nil {
 		i.Memory = s.Memory(i.life)

@@ -80,6 +80,9 @@ func at(in autoscale.Input, m autoscale.Metric, use, usable float64) autoscale.D
 		if m == autoscale.Memory {
 			f.IdleMemory = 0
 		}
+		if m == autoscale.CPU {
+			f.OwnCPU, f.TestCount = 0, 0
+		}
 		if m == autoscale.Requests || m == autoscale.InFlight {
 			f.Use[m] = use * float64(max(1, f.Counted+f.Missing+f.Warming))
 		}
