@@ -116,7 +116,7 @@ func mayImport() map[string][]string {
 		"supervisor/appmetric":  {"internal/excerpt", "internal/quote", "supervisor/internal/redact", "supervisor/state"},
 		"supervisor/statuspage": {"supervisor/exchange", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state"},
 		"supervisor/databases": {
-			"backup/dump", "internal/excerpt", "supervisor/exchange", "supervisor/internal/follow", "supervisor/plan",
+			"backup/dump", "internal/ctxtime", "internal/excerpt", "supervisor/exchange", "supervisor/internal/follow", "supervisor/plan",
 			"supervisor/state",
 		},
 		"supervisor/certs": {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
@@ -51,6 +52,8 @@ const LocalProxy = "local proxy"
 const (
 	// interval is the time between samples.
 	interval = 15 * time.Second
+	// surgeInterval replaces it for surgeFor after a scale-out, which may exhaust a server's connections.
+	surgeInterval, surgeFor = 3 * time.Second, 30 * time.Second
 	// sampleTimeout is the timeout for one sample.
 	sampleTimeout = 10 * time.Second
 	// maxPauses caps the backoff after failures, in intervals. A failure may be
@@ -194,15 +197,33 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 			d.Error = excerpt.Line(err.Error())
 		}
 		w.keep(id, d)
-		if failures++; err == nil {
+		if failures++; err == nil || d.Refuses() {
 			failures = 0
 		}
-		select {
-		case <-ctx.Done():
+		if w.pause(ctx, failures) != nil {
 			return
-		case <-time.After(interval * time.Duration(max(1, min(failures, maxPauses)))):
 		}
 	}
+}
+
+// pause waits until the next sample is due.
+func (w *Watcher) pause(ctx context.Context, failures int) error {
+	for left := interval * time.Duration(max(1, min(failures, maxPauses))); left > 0; left -= surgeInterval {
+		if err := ctxtime.Sleep(ctx, surgeInterval); err != nil || (failures == 0 && w.hasScaledOut()) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *Watcher) hasScaledOut() bool {
+	c, _ := w.Cluster.Current()
+	for scale := range c.Scales.Values() {
+		if w.Cluster.Now().Sub(scale.LastOut).Abs() < surgeFor {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *Watcher) monitor(ctx context.Context, s server) (*dump.Monitor, error) {

@@ -1,6 +1,8 @@
 package exchange
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -85,6 +87,13 @@ type StaleCollation struct {
 // Limit returns the number of connections available to applications, or 0 if it
 // is unknown.
 func (d Database) Limit() int { return max(0, d.MaxConnections-d.Reserved) }
+
+// Refuses reports whether the database could not be queried because it has run out of connections.
+func (d Database) Refuses() bool {
+	// The messages of PostgreSQL, MySQL and Redis.
+	messages := []string{"too many clients", "remaining connection slots", "Too many connections", "max number of clients reached"}
+	return slices.ContainsFunc(messages, func(m string) bool { return strings.Contains(d.Error, m) })
+}
 
 // DatabaseClient is a client with connections to a database.
 type DatabaseClient struct {

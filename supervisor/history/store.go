@@ -76,7 +76,9 @@ func rounded(f autoscale.Frame) autoscale.Frame {
 	for m := range f.Use {
 		f.Use[m] = roundToFourDigits(f.Use[m])
 	}
-	f.Throttled = roundToFourDigits(f.Throttled)
+	for _, x := range []*float64{&f.Throttled, &f.Served, &f.ServedEach, &f.OwnCPU} {
+		*x = roundToFourDigits(*x)
+	}
 	return f
 }
 

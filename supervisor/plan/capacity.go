@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -14,6 +15,12 @@ func (r *round) recordCapacity(scale state.Scale) {
 	stored := scale.Capacity
 	if math.Abs(learned.Estimate.Cores-stored.Estimate.Cores) <= tolerance*stored.Estimate.Cores {
 		stored.Estimate.Cores = learned.Estimate.Cores
+	}
+	if !r.Cluster.Supports(stateformat.Throughput) {
+		learned.Estimate.Requests = 0
+	}
+	if math.Abs(learned.Estimate.Requests-stored.Estimate.Requests) <= tolerance*stored.Estimate.Requests {
+		stored.Estimate.Requests = learned.Estimate.Requests
 	}
 	if ok && learned != stored {
 		r.do(state.RecordCapacity{Service: scale.Service, Capacity: learned}, "capacity estimate changed")
@@ -28,6 +35,8 @@ type ConnectionUsage struct {
 	Limit, Other int
 	// PerInstance maps service name to the connections of one instance.
 	PerInstance map[string]int
+	// Exhausted is set if the server rejects new connections.
+	Exhausted bool
 }
 
 // spareConnections is the number of connections kept free for backups, migrations and operators.
@@ -45,11 +54,20 @@ func (r *round) connectionBound(service string) (bound autoscale.ConnectionBound
 		for name, each := range db.PerInstance {
 			free -= each * r.connected(name, name == service)
 		}
+		if s, _ := r.Cluster.Service(service); db.Exhausted {
+			// No instance is removed only to make room for a later rollout.
+			free += own * r.surge(s, desiredOf(r.Cluster, service)+1)
+		}
 		if fit := max(0, free/own); bound.Database == "" || fit < bound.Instances {
-			bound = autoscale.ConnectionBound{Database: db.Database, Limit: db.Limit, PerInstance: own, Instances: fit}
+			bound = autoscale.ConnectionBound{Database: db.Database, Limit: db.Limit, PerInstance: own, Instances: fit, Exhausted: db.Exhausted}
 		}
 	}
 	return bound
+}
+
+func desiredOf(c state.Cluster, service string) int {
+	scale, _ := c.Scales.Get(service)
+	return scale.Desired
 }
 
 // connected returns the number of a service's instances that need connections. For the service that is

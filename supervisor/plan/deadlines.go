@@ -56,7 +56,7 @@ func (r *round) overdue(services []string, began time.Time) string {
 		}
 		queued = queued || r.isQueued(s)
 		inHooks := hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)
-		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.Drain+s.GracePeriod()+inHooks)
+		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.RequestDrain()+s.GracePeriod()+inHooks)
 	}
 	limit := progressDeadline + timeouts
 	tasks := slices.Collect(owned(r.Cluster, r.Cluster.Tasks))

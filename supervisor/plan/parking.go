@@ -12,7 +12,8 @@ import (
 // Adopted containers are never parked, so that they can be returned unchanged.
 // Neither is an instance with a job, which needs the stop signal and its grace period to finish.
 func (r *round) mayPark(s state.Service, i state.Instance) bool {
-	if s.Parking == nil || r.held(s) {
+	// A parked instance keeps its connections.
+	if s.Parking == nil || r.held(s) || r.connectionBound(s.Name).Exhausted {
 		return false
 	}
 	wantsParked := s.Parking.For > 0 || comingParked(r.Cluster, s) < s.Parking.Spares

@@ -237,7 +237,7 @@ func abandonInstances(d *draft, here []state.Instance) {
 		switch {
 		case i.Active() && i.Role == state.RoleJob:
 			d.do(urgentDrain(d.Cluster, i, "its host "+i.Host+" cannot reach its container engine"), "no engine")
-		case !i.Active() && d.Now.Sub(i.PhaseAt) >= engineGrace+definitionOf(d.Cluster, i).Drain:
+		case !i.Active() && d.Now.Sub(i.PhaseAt) >= engineGrace+definitionOf(d.Cluster, i).RequestDrain():
 			d.do(state.Gone{ID: i.ID}, "no engine")
 		}
 	}

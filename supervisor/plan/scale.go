@@ -29,11 +29,12 @@ func (r *round) scale(s state.Service) {
 			autoscale.CPU:    s.Container.Resources.CPULimit == 0,
 			autoscale.Memory: s.Container.Resources.MemoryLimit == 0,
 		},
-		TimeToServe: r.TimeToServe[s.Name],
-		UsableCores: r.UsableCores[s.Name],
-		Connections: r.connectionBound(s.Name),
-		Foreseen:    r.Foreseen[s.Name],
-		Rolling:     r.Cluster.Canary.Of(s.Name) || r.holdsCount(s),
+		TimeToServe:    r.TimeToServe[s.Name],
+		UsableCores:    r.UsableCores[s.Name],
+		UsableRequests: r.Capacities[s.Name].Estimate.Requests,
+		Connections:    r.connectionBound(s.Name),
+		Foreseen:       r.Foreseen[s.Name],
+		Rolling:        r.Cluster.Canary.Of(s.Name) || r.holdsCount(s),
 	}
 	in = s.Parks().Allow(in, parkedOf(r.Cluster, s))
 	in.HostsFull = r.crowded(s) && !r.heldByLimit(s, in.Frames)
@@ -60,6 +61,10 @@ func (r *round) scale(s state.Service) {
 		d.Basis.IdleMemory = 0
 		d.Basis.CheckCPU = 0
 		d.Basis.Killed = 0
+	}
+	if !r.Cluster.Supports(stateformat.Throughput) {
+		d.Basis.Serves, d.Basis.Handled, d.Basis.OwnCPU = 0, 0, 0
+		d.Basis.Connections.Exhausted = false
 	}
 	if d.Changes() {
 		r.do(state.ScaleTo{Service: s.Name, Decision: d}, string(d.Reason))

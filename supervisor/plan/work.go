@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -115,7 +116,7 @@ func zoneCrowds(c state.Cluster, s state.Service, perHost map[string]int) map[st
 	return crowds
 }
 
-// stopIsOptional reports whether an instance leaves only to sleep or to even out the hosts. Its host
+// stopIsOptional reports whether an instance leaves only for a lower load, to sleep or to even out the hosts. Its host
 // then waits for the declared jobs, which may have started after the last sample. A preview does not
 // wait, because a permanent project may need its memory.
 func (r *round) stopIsOptional(s state.Service, i state.Instance, want int) bool {
@@ -125,7 +126,10 @@ func (r *round) stopIsOptional(s state.Service, i state.Instance, want int) bool
 	if why := r.unwanted(s, i); why != "" {
 		return why == r.rebalancing[i.ID]
 	}
-	return r.Cluster.Asleep(s.Name) || r.completesMove(s, want)
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	followsLoad := s.Autoscale != nil && scale.Hold == nil && want > 0 && want == scale.Desired && want <= s.Autoscale.Max
+	isSurplus := followsLoad && i.Phase == state.Ready && scale.Decision.Reason != autoscale.ReasonConnections
+	return isSurplus || r.Cluster.Asleep(s.Name) || r.completesMove(s, want)
 }
 
 // moveEndsWithin is how long after its replacement is ready a moved instance may be drained. It covers an election.

@@ -30,7 +30,9 @@ func (v View) attribute(all []Problem) {
 		return n
 	}
 	// The order of the kinds selects the nearest of several possible causes.
-	kinds := []Key{StorageMissing, DataRewound, AdoptionPending, EngineDown, HostLost, HostDisk, NginxDown, DatabaseLocked, ServiceDown, Overloaded}
+	kinds := []Key{
+		StorageMissing, DataRewound, AdoptionPending, EngineDown, HostLost, HostDisk, NginxDown, DatabaseLocked, ConnectionsHigh, ServiceDown, Overloaded,
+	}
 	for _, kind := range kinds {
 		for c, cause := range all {
 			if cause.Key != kind {
@@ -104,6 +106,9 @@ func (v View) explains(cause, p Problem) bool {
 	case DatabaseLocked:
 		stalled := slices.Contains([]Key{ErrorRatio, Latency, Overloaded, InstancesUnhealthy, ConnectionsHigh}, p.Key)
 		return stalled && cause.Severity == state.SeverityError && p.Project == cause.Project && !predates(p, cmp.Or(cause.Since, v.Now))
+	case ConnectionsHigh:
+		affected := slices.Contains([]Key{ErrorRatio, InstancesAvoided, InstancesUnhealthy, DatabaseDown}, p.Key)
+		return affected && cause.Severity == state.SeverityError && p.Project == cause.Project && !predates(p, cmp.Or(cause.Since, v.Now))
 	case Overloaded:
 		return p.Service == cause.Service && (p.Key == ErrorRatio || p.Key == Latency)
 	case NginxDown:

@@ -28,6 +28,8 @@ type Database struct {
 	// Connections is the number of open connections. Limit is the number
 	// available to applications, or 0 if it is unknown.
 	Connections, Limit int
+	// Refuses is set if the server has rejected a query for lack of connections.
+	Refuses bool
 	// Pools maps service name to its connections.
 	Pools map[string]Pool
 	// StaleCollations lists the collations whose version has changed.
@@ -58,7 +60,7 @@ func (v View) databases() (all []Problem) {
 		if len(d.LockWaits) > 0 {
 			all = append(all, d.locked())
 		}
-		if d.Limit == 0 {
+		if d.Limit == 0 && !d.Refuses {
 			continue
 		}
 		if p, high := d.high(); high {
@@ -105,7 +107,7 @@ func (s StaleCollation) refresh() string {
 }
 
 func (d Database) high() (Problem, bool) {
-	if float64(d.Connections) < connectionsHigh*float64(d.Limit) {
+	if !d.Refuses && float64(d.Connections) < connectionsHigh*float64(d.Limit) {
 		return Problem{}, false
 	}
 	p := Problem{
@@ -116,6 +118,10 @@ func (d Database) high() (Problem, bool) {
 	}
 	if d.Connections >= d.Limit {
 		p.Severity = state.SeverityError
+	}
+	if d.Refuses {
+		p.Summary = fmt.Sprintf("database %s has run out of connections, and rejects new ones", d.Name)
+		p.Hint = "reduce connection pool sizes or raise the database's connection limit"
 	}
 	return p, true
 }

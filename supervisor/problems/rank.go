@@ -51,7 +51,7 @@ func (v View) layerOf(p Problem) layer {
 		return layerHost
 	case EngineDown, NginxDown, NginxOutdated, LoopStalled, HostDisk:
 		return layerSystem
-	case StorageMissing, DataRewound, DatabaseDown, DatabaseLocked:
+	case StorageMissing, DataRewound, DatabaseDown, DatabaseLocked, ConnectionsHigh:
 		return layerData
 	case LinkDown, NameDown, PathMTU:
 		return layerNetwork

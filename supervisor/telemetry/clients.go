@@ -58,6 +58,8 @@ type heard struct {
 type row struct {
 	of               *series
 	requests, errors float32
+	// served counts the responses without an error.
+	served float32
 }
 
 // add records a host's report.
@@ -78,7 +80,7 @@ func (k *clients) add(now time.Time, r exchange.Report) {
 	}
 	h := heard{at: now, Report: r, traffic: make([]row, 0, len(r.Traffic))}
 	record := func(s *series, counts accesslog.Counts) {
-		h.traffic = append(h.traffic, row{s, float32(counts.Sent()), float32(counts.Errors)})
+		h.traffic = append(h.traffic, row{s, float32(counts.Sent()), float32(counts.Errors), float32(counts.Requests - counts.Errors)})
 		// A host's first report covers an unknown time.
 		if len(all) > 0 {
 			counts.Clients = nil
@@ -123,7 +125,7 @@ func (k *clients) warmingUp(now time.Time) bool { return now.Sub(k.began) < clie
 
 // requestStats holds the request metrics of one or more instances.
 type requestStats struct {
-	requests, errors, inFlight float64
+	requests, errors, served, inFlight float64
 	// recent is the request rate in the newest reports, per second. variance is
 	// the variance of that rate, assuming independent clients.
 	recent, variance float64
@@ -137,6 +139,7 @@ func (f *requestStats) add(o requestStats) {
 	f.recent += o.recent
 	f.variance += o.variance
 	f.errors += o.errors
+	f.served += o.served
 	f.inFlight += o.inFlight
 	f.counts.Absorb(o.counts)
 }
@@ -215,12 +218,25 @@ func (k *clients) ofService(by map[string]requestStats, c state.Cluster, service
 	}
 	for id := range k.members[service] {
 		if f := by[id]; !members[id] {
-			sum.add(requestStats{requests: f.requests, recent: f.recent, variance: f.variance})
+			sum.add(requestStats{requests: f.requests, served: f.served, recent: f.recent, variance: f.variance})
 			members[id] = true
 		}
 	}
 	k.members[service] = members
 	return sum
+}
+
+// servedEach returns autoscale.Frame.ServedEach.
+func servedEach(by map[string]requestStats, c state.Cluster, service string, now time.Time) float64 {
+	var sum, weights float64
+	for i := range c.Replicas(service) {
+		// Requests pile up on an instance that nginx avoids, but not because it is full.
+		if i.Phase == state.Ready && i.Avoided == "" && now.Sub(i.PhaseAt) >= clientsWindow {
+			f := by[i.ID]
+			sum, weights = sum+f.served*(f.inFlight+1), weights+f.inFlight+1
+		}
+	}
+	return sum / max(1, weights)
 }
 
 // metricsMissing reports whether any of the hosts fails to report a metric that the
@@ -251,6 +267,7 @@ func (k *clients) complete(f *autoscale.Frame, by map[string]requestStats, c sta
 	if s.Ingress != nil {
 		sum := k.ofService(by, c, s.Name)
 		sum.into(&f.Use)
+		f.Served, f.ServedEach = sum.served, servedEach(by, c, s.Name, f.At)
 		hosts := []string{host}
 		if host == "" {
 			hosts = serving(c)

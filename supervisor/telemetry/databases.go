@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -30,6 +31,12 @@ type databaseSample struct {
 	usage *plan.ConnectionUsage
 	// pools holds the pool sizes of the samples within poolPeakFor.
 	pools []poolSize
+	// sockets is the number of the server's sockets when the sample arrived, or 0 if it is unknown.
+	sockets int
+	// grown maps service name to the size that its pools have reached since the sample.
+	grown map[string]int
+	// refuses is set if the latest query failed for lack of connections.
+	refuses bool
 }
 
 // poolSize is the number of connections that one instance of a service held.
@@ -50,6 +57,7 @@ func (all databaseSamples) record(now time.Time, samples []exchange.Database) {
 			known.sample = d
 			known.usage = nil
 		}
+		known.refuses = d.Refuses()
 		if known.reported = now; known.sample.Limit() > 0 {
 			all[key] = known
 		}
@@ -65,17 +73,79 @@ func (k *Collector) connectionUsage(c state.Cluster) (all []plan.ConnectionUsage
 		if d.usage == nil {
 			d.usage = attributeConnections(c, d.sample)
 			d.applyPoolPeaks()
+			d.sockets, d.grown = k.socketsOf(c, d.sample), map[string]int{}
 			k.databases[key] = d
 		}
-		all = append(all, *d.usage)
+		all = append(all, k.currentUsage(c, d))
 	}
 	return all
+}
+
+// socketsOf returns the number of a database server's TCP sockets, or 0 if it is unknown.
+func (k *Collector) socketsOf(c state.Cluster, d exchange.Database) int {
+	for i := range c.Of(d.Name) {
+		if s := k.latest[i.ID]; i.Name == d.Instance && k.now().Sub(s.At).Abs() <= workMaxAge {
+			return s.Sockets
+		}
+	}
+	return 0
+}
+
+// currentUsage updates a sample's usage with the server's sockets, which are counted every second. A pool that opens
+// connections on demand grows in the first moments of a surge, before the next sample and before the scale-out.
+func (k *Collector) currentUsage(c state.Cluster, d databaseSample) plan.ConnectionUsage {
+	usage := *d.usage
+	usage.PerInstance = maps.Clone(usage.PerInstance)
+	open := d.sample.Connections
+	if sockets := k.socketsOf(c, d.sample); d.sockets > 0 && sockets > 0 {
+		open += sockets - d.sockets
+	}
+	usage.Exhausted = d.refuses || open >= usage.Limit
+	unexplained := open - usage.Other
+	for name, each := range usage.PerInstance {
+		usage.PerInstance[name] = max(each, d.grown[name])
+		unexplained -= usage.PerInstance[name] * connectedInstances(c, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
+		frames := k.frames.Frames(name)
+		isClient := usage.PerInstance[name] > 0 || refersTo(c.For(usage.Database).Spec, name, usage.Database)
+		if unexplained <= 0 || len(frames) == 0 || !isClient {
+			continue
+		}
+		// A pool grows only for requests in flight.
+		instances, inFlight := max(1, connectedInstances(c, name)), frames[len(frames)-1].Use[autoscale.InFlight]
+		more := min(unexplained/instances, int(inFlight)/instances-usage.PerInstance[name])
+		if more > 0 {
+			usage.PerInstance[name] += more
+			d.grown[name], unexplained = usage.PerInstance[name], unexplained-more*instances
+		}
+	}
+	usage.Other += max(0, unexplained)
+	return usage
+}
+
+// connectedInstances counts the instances of a service that may hold connections.
+func connectedInstances(c state.Cluster, service string) (count int) {
+	for i := range c.Of(service) {
+		if isConnected(i) {
+			count++
+		}
+	}
+	return count
+}
+
+func isConnected(i state.Instance) bool {
+	return i.Phase != state.Assigned && (i.Active() || i.Phase == state.Parked || i.Phase == state.Draining)
 }
 
 // applyPoolPeaks records the pool sizes of a new usage, and raises them to their recent peaks.
 func (d *databaseSample) applyPoolPeaks() {
 	d.pools = slices.DeleteFunc(d.pools, func(p poolSize) bool { return d.sample.At.Sub(p.at).Abs() > poolPeakFor })
 	for service, n := range d.usage.PerInstance {
+		// The pools of an exhausted server are smaller than they would be.
+		if d.sample.Connections >= d.sample.Limit() {
+			n = max(n, d.grown[service])
+		}
 		d.pools = append(d.pools, poolSize{d.sample.At, service, n})
 	}
 	for _, p := range d.pools {
@@ -109,8 +179,7 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 	var presumed []string
 	for i := range c.Instances.Values() {
 		direct := d.Instance != "" && i.Host == d.Host && !proxied
-		running := i.Phase != state.Assigned && (i.Active() || i.Phase == state.Parked || i.Phase == state.Draining)
-		if direct || identified[i.Name] || i.Service == d.Name || !running {
+		if direct || identified[i.Name] || i.Service == d.Name || !isConnected(i) {
 			continue
 		}
 		if each := usage.PerInstance[i.Service]; each > 0 {

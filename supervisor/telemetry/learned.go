@@ -16,6 +16,7 @@ type learned struct {
 	since     time.Time
 	footprint autoscale.Footprint
 	retention autoscale.Retention
+	own       autoscale.OwnUsage
 }
 
 // record stores a service's newest frame and updates its estimates. A new leader starts with the
@@ -27,8 +28,11 @@ func (k *Collector) record(c state.Cluster, s state.Service, f autoscale.Frame) 
 		known.Capacity = scale.Capacity
 	}
 	if known.Revision != s.Hash {
-		inherited := autoscale.Estimate{Cores: known.Estimate.Cores, Inherited: true}
-		known = learned{Capacity: state.Capacity{Estimate: inherited, Revision: s.Hash}, since: f.At}
+		known.Estimate.Inherited = true
+		known = learned{Capacity: state.Capacity{Estimate: known.Estimate, Revision: s.Hash}, since: f.At, own: known.own}
+	}
+	if s.Ingress != nil {
+		known.own.Mark(*s.Autoscale, &f)
 	}
 	known.retention.Mark(*s.Autoscale, &f)
 	k.frames.RecordFrame(s.Name, f)
@@ -47,7 +51,7 @@ func (k *Collector) addLearned(v *plan.View) {
 	v.Capacities = map[string]state.Capacity{}
 	v.Memory = footprints(k.learned)
 	for name, known := range k.learned {
-		if v.Capacities[name] = (state.Capacity{}); known.Estimate.Cores > 0 {
+		if v.Capacities[name] = (state.Capacity{}); known.Estimate.Cores+known.Estimate.Requests > 0 {
 			v.UsableCores[name] = known.Estimate.Cores
 			v.Capacities[name] = known.Capacity
 		}

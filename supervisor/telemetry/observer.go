@@ -218,6 +218,12 @@ func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster,
 			lasts = 0
 		}
 	}
+	for id, counts := range served.Instances(r.Traffic) {
+		// Its responses show that it had about that many in flight, so a queue may be starting.
+		if i, _ := c.Instances.Get(id); policyOf(c, i.Service) != nil && counts.Seconds() >= possibleQueue/2*sampleEvery(c).Seconds() {
+			lasts = 0
+		}
+	}
 	if o.waiting != nil && now.Sub(o.counted).Abs() < lasts && !scaledByInFlight(c) && !nearCPULimit(c, r.Samples) {
 		return o.waiting
 	}

@@ -15,6 +15,7 @@ func (k *clients) addHeld(f *autoscale.Frame, service string, hosts []string) {
 		}
 	}
 	f.Use[autoscale.InFlight] += float64(o.Held)
+	f.Queued += float64(o.Held)
 	f.Use[autoscale.Requests] = max(0, f.Use[autoscale.Requests]+o.Excess)
 	for _, latency := range []autoscale.Metric{autoscale.LatencyP50, autoscale.LatencyP95, autoscale.LatencyP99} {
 		f.Use[latency] += o.WaitSeconds

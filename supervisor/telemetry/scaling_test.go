@@ -120,7 +120,7 @@ func TestServicesShareTheConnectionsOfADatabase(t *testing.T) {
 		db.Clients = append(db.Clients, exchange.DatabaseClient{Service: i.Service, Instance: i.Name, Connections: 10})
 	}
 	r.run(1, 0.1, db)
-	last := r.run(240, 1, exchange.Database{Name: "db", Instance: "db-1", Error: "too many clients"})
+	last := r.run(240, 1, exchange.Database{Name: "db", Instance: "db-1", Error: "timeout"})
 	// Two connections are foreign, 5 are spare, and 20 are reserved for rollouts.
 	if total := r.scale("api").Desired + r.scale("web").Desired; total != 7 {
 		t.Errorf("%d instances, expected 7", total)

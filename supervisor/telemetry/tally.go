@@ -47,6 +47,7 @@ func (t tally) add(all []heard) {
 	for n := range all[1:] {
 		for _, r := range all[1+n].traffic {
 			t.of(r).errors += float64(r.errors) / span
+			t.of(r).served += float64(r.served) / span
 		}
 	}
 	t.arrivals(all, func(f *requestStats, n float64) { f.requests += n / span })

@@ -103,6 +103,7 @@ func databaseLoads(databases []exchange.Database) (all []problems.Database) {
 	for _, d := range databases {
 		b := problems.Database{
 			Name: d.Name, Connections: d.Connections, Limit: d.Limit(), Pools: map[string]problems.Pool{}, LockWaits: d.LockWaits,
+			Refuses: d.Refuses(),
 		}
 		for _, s := range d.StaleCollations {
 			b.StaleCollations = append(b.StaleCollations, problems.StaleCollation(s))
