@@ -75,6 +75,9 @@ type Options struct {
 	// when a draining instance is done. If it is nil, the agent waits out the
 	// drain time only if nginx has not confirmed the removal.
 	Connections func(address string) (int, error)
+	// Awaited reports whether any host's nginx has waited for a response from an address for about the default drain
+	// time. It may be nil.
+	Awaited func(ctx context.Context, address string) bool
 	// Leave blocks until other containers no longer use an instance through its service's
 	// name, or until end. It may be nil.
 	Leave func(ctx context.Context, instance string, end time.Time) error

@@ -23,6 +23,8 @@ type WorkReader interface {
 const (
 	// jobsEvery is the interval at which the jobs of a stopping container are read.
 	jobsEvery = 100 * time.Millisecond
+	// promptExit is the time after the stop signal within which a container exits that does not wait for its jobs.
+	promptExit = time.Second
 	// maxNamedJobs is the number of jobs that an event names.
 	maxNamedJobs = 10
 )
@@ -38,22 +40,24 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 	// The severity is explicit, because earlier versions have another default for this kind.
 	e := state.Event{Kind: state.EventWorkInterrupted, Severity: state.SeverityWarning, Service: i.Service, Instance: i.Name, Host: a.Host}
 	overdue := !time.Now().Before(op.End)
+	var signaled time.Time
 	countClients := func() {
+		signaled = time.Now()
 		if overdue {
 			var err error
 			e.Count, err = a.Work.Clients(k.PID)
 			a.warnUnreadWork(ctx, k, err)
 		}
 	}
-	jobs, err := a.lastJobs(ctx, k, func() error { return a.stop(ctx, c, op, countClients) })
+	jobs, readAt, err := a.lastJobs(ctx, k, func() error { return a.stop(ctx, c, op, countClients) })
 	if err != nil {
 		return err
 	}
 	if len(jobs) > 0 {
-		// After a clean exit, the jobs may have finished since they were last read.
+		// If a container has taken its time and exited cleanly, the jobs have probably finished since they were last read.
 		after, err := a.Engine.Inspect(ctx, k.ID)
 		a.warnUnreadWork(ctx, k, err)
-		if after.ExitCode != 0 {
+		if after.ExitCode != 0 || readAt.Sub(signaled) < promptExit {
 			e.Names = jobs[:min(len(jobs), maxNamedJobs)]
 		}
 	}
@@ -63,12 +67,13 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 	return a.report(ctx, state.Note{Event: e})
 }
 
-// lastJobs runs stop, and returns the jobs that a container had just before it exited.
-func (a *Agent) lastJobs(ctx context.Context, k Container, stop func() error) ([]string, error) {
-	jobs, err := a.Work.Jobs(k.PID)
+// lastJobs runs stop, and returns the jobs that a container had just before it exited, and when they were read.
+func (a *Agent) lastJobs(ctx context.Context, k Container, stop func() error) (jobs []string, readAt time.Time, err error) {
+	readAt = time.Now()
+	jobs, err = a.Work.Jobs(k.PID)
 	if err != nil {
 		a.warnUnreadWork(ctx, k, err)
-		return nil, stop()
+		return nil, readAt, stop()
 	}
 	var reader sync.WaitGroup
 	stopping, stopped := context.WithCancel(ctx)
@@ -79,13 +84,13 @@ func (a *Agent) lastJobs(ctx context.Context, k Container, stop func() error) ([
 				a.warnUnreadWork(ctx, k, err)
 				return
 			}
-			jobs = now
+			jobs, readAt = now, time.Now()
 		}
 	})
 	err = stop()
 	stopped()
 	reader.Wait()
-	return jobs, err
+	return jobs, readAt, err
 }
 
 // warnUnreadWork logs an error, unless it is nil or the container is gone. No such error may delay a stop.

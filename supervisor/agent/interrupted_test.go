@@ -39,6 +39,7 @@ func TestEventNamesInterruptedWork(t *testing.T) {
 		"killed during the job":     {stopTakes: time.Hour, jobTakes: time.Hour, lost: []string{"invoice-7"}},
 		"killed after the job":      {stopTakes: time.Hour, jobTakes: 5 * time.Second},
 		"finishes the job and ends": {stopTakes: 5 * time.Second, jobTakes: time.Hour},
+		"exits during the job":      {stopTakes: 10 * time.Millisecond, jobTakes: time.Hour, lost: []string{"invoice-7"}},
 		"connections stay open":     {stopTakes: time.Second, clients: 2},
 	} {
 		t.Run(name, func(t *testing.T) {

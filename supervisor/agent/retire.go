@@ -21,6 +21,9 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 			if err := a.quiet(ctx, op.Container, op.End); err != nil {
 				return err
 			}
+			if err := a.awaitRequests(ctx, c, op); err != nil {
+				return err
+			}
 			if err := a.awaitJobs(ctx, op); err != nil {
 				return err
 			}

@@ -151,6 +151,7 @@ type rig struct {
 
 	// work is passed to the next agent that starts.
 	work    agent.WorkReader
+	awaited func(context.Context, string) bool
 	runHook func(context.Context, string, state.Hook, io.Writer) (int, error)
 	// connected is Options.Connected of the next agent.
 	connected func() bool
@@ -196,6 +197,7 @@ func (r *rig) start() {
 	ctx, cancel := context.WithCancelCause(r.t.Context())
 	a := agent.New(agent.Options{
 		Host: "a", Address: "10.0.0.1", Engine: r.engine, Balance: r.balance, Prober: r, RunHook: r.runHook, Work: r.work,
+		Awaited: r.awaited,
 		Replica: r.state, Report: r.state, Connected: r.connected, Listen: []string{"80"}, Status: "127.0.0.1:9371",
 		Connections: func(address string) (int, error) {
 			r.mu.Lock()

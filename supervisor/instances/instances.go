@@ -40,6 +40,8 @@ type Local struct {
 	Nginx func(ctx context.Context, q exchange.LogQuery, out io.Writer) error
 	// Serve runs a session in a container.
 	Serve func(ctx context.Context, container string, o session.Order, in <-chan session.Frame, out *session.Writer) (code int, err error)
+	// Declare makes a session count as a job of its container until done is called. It may be nil.
+	Declare func(container string) (done func())
 	// RunOnce runs a one-off container.
 	RunOnce func(ctx context.Context, o OneOff, in <-chan session.Frame, out *session.Writer) (code int, err error)
 	// Propose commits the commands that keep a service awake during a session. Nil disables that.
@@ -95,7 +97,36 @@ func (l Local) Session(ctx context.Context, o session.Order, in <-chan session.F
 	}
 	l.Log.InfoContext(ctx, "instance session requested", what...)
 	defer l.keepAwake(ctx, i.Service, o.By)()
-	return l.Serve(ctx, i.Container, o, in, out)
+	if l.Declare != nil {
+		defer l.Declare(i.Container)()
+	}
+	code, err = l.Serve(ctx, i.Container, o, in, out)
+	if code != exitKilled && err == nil {
+		return code, nil
+	}
+	return code, l.explainEnd(i, err, out)
+}
+
+// exitKilled is the exit code of a command whose container stops.
+const exitKilled = 137
+
+// explainEnd adds the reason to the end of a session whose instance has left meanwhile.
+func (l Local) explainEnd(before state.Instance, err error, out *session.Writer) error {
+	c, _ := l.Cluster.Current()
+	i, exists := c.Instances.Get(before.ID)
+	if exists && i.Phase != state.Draining && i.Phase != state.Failed {
+		return err
+	}
+	why := before.Name + " was stopped"
+	if i.Reason != "" {
+		why += ": " + i.Reason
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", why, err)
+	}
+	// An error would replace the exit code.
+	_, err = fmt.Fprintf(out.As(session.FrameErrors), "the command ended because %s\r\n", why)
+	return err
 }
 
 // All provides access to the instances on all hosts.

@@ -37,9 +37,10 @@ type Services struct {
 	Checks     Checks
 	Migrations Migrations
 	Owners     Owners
-	// Registry and Gauge may be nil.
-	Registry Registry
-	Gauge    Gauge
+	// Registry, Gauge and LongRequests may be nil.
+	Registry     Registry
+	Gauge        Gauge
+	LongRequests LongRequests
 }
 
 // Log is the Raft log.

@@ -3,6 +3,7 @@ package sample
 import (
 	"encoding/binary"
 	"syscall"
+	"time"
 )
 
 // InFlight counts, by remote "IP:port", this host's connections on which a
@@ -15,14 +16,18 @@ import (
 // The kernel walks its entire socket table for IPv4 and again for IPv6. That
 // takes longer than all other measurements together, so it is done only on
 // request.
-func InFlight(ipv6 bool) (map[string]int, error) {
+func InFlight(ipv6 bool) (map[string]int, error) { return InFlightFor(0, ipv6) }
+
+// InFlightFor is like InFlight, but counts only the requests that were sent at least a duration ago. That excludes
+// WebSockets whose clients have sent anything since.
+func InFlightFor(least time.Duration, ipv6 bool) (map[string]int, error) {
 	counts := map[string]int{}
 	families := []byte{syscall.AF_INET}
 	if ipv6 {
 		families = append(families, syscall.AF_INET6)
 	}
 	err := dumpFamilies(families, inFlightRequest, func(socket []byte) {
-		if awaitsResponse(socket) {
+		if awaitsResponse(socket) && sinceSent(socket) >= least {
 			_, remote := socketEnds(socket)
 			counts[unmap(remote).String()]++
 		}
@@ -89,6 +94,11 @@ func awaitsResponse(socket []byte) bool {
 		return binary.NativeEndian.Uint32(info[offsetLastAck:]) < received
 	}
 	return sent < received
+}
+
+// sinceSent returns the time since data was last sent on a socket that awaits a response.
+func sinceSent(socket []byte) time.Duration {
+	return time.Duration(binary.NativeEndian.Uint32(tcpInfo(socket)[offsetLastSent:])) * time.Millisecond
 }
 
 // tcpInfo returns the tcp_info attribute of a kernel response, or nil if there

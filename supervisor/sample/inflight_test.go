@@ -68,6 +68,9 @@ func TestInFlight(t *testing.T) {
 		wait.Receive(t, "a request arrives", arrived)
 	}
 	count(2)
+	if old, err := InFlightFor(time.Hour, false); err != nil || old[address] > 0 {
+		t.Errorf("%d requests are an hour old: %v", old[address], err)
+	}
 	release <- struct{}{}
 	count(1)
 	release <- struct{}{}

@@ -61,6 +61,9 @@ type Sampler struct {
 	// tick may have been delayed.
 	clock func() time.Time
 
+	// declared is the set of *declaredJob. Its readers must not wait for a round of samples.
+	declared sync.Map
+
 	mu      sync.Mutex
 	closed  bool
 	entries map[string]*entry

@@ -74,6 +74,19 @@ func (s *Sampler) Jobs(pid int) ([]string, error) {
 	return slices.Sorted(maps.Values(jobs)), err
 }
 
+// Declare records a job for a process's container until done is called.
+func (s *Sampler) Declare(pid int, name string) (done func()) {
+	job := &declaredJob{pid, name}
+	s.declared.Store(job, true)
+	return func() { s.declared.Delete(job) }
+}
+
+// declaredJob is a job that the daemon has started in a container.
+type declaredJob struct {
+	pid  int
+	name string
+}
+
 // Clients counts the established TCP connections that a process's container has accepted from outside.
 func (s *Sampler) Clients(pid int) (int, error) {
 	proc := filepath.Join(s.proc, strconv.Itoa(pid))
@@ -102,6 +115,11 @@ func (s *Sampler) jobsByInode(pid int) (jobs map[string]string, err error) {
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 	jobs = map[string]string{}
+	for key := range s.declared.Range {
+		if job, _ := key.(*declaredJob); job.pid == pid {
+			jobs[fmt.Sprintf("%p", job)] = job.name
+		}
+	}
 	lines := bufio.NewScanner(io.LimitReader(file, maxUnixTable))
 	for lines.Scan() {
 		// A line such as "00000000b10e5b1c: 00000002 00000000 00000000 0001 01 50896 @name" ends

@@ -35,6 +35,11 @@ func TestJobsAreReadFromTheKernel(t *testing.T) {
 			t.Errorf("in %s, the job is declared while its socket is open: %v, and afterward: %v", dir, during, after)
 		}
 	}
+	done := s.Declare(os.Getpid(), name)
+	during := declared()
+	if done(); !during || declared() {
+		t.Errorf("a session is a job while it runs: %v, and afterward: %v", during, declared())
+	}
 	if _, err := s.Jobs(-1); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without a process: %v", err)
 	}

@@ -42,7 +42,7 @@ func interrupted(e state.Event) string {
 		lost = append(lost, "unfinished jobs ("+strings.Join(e.Names, ", ")+")")
 	}
 	if e.Count > 0 {
-		lost = append(lost, count(e.Count, "open connection", "open connections")+" at the end of its drain time")
+		lost = append(lost, count(e.Count, "open connection", "open connections")+" at the end of its drain time (x-ingress.drain)")
 	}
 	return e.Instance + " was stopped with " + strings.Join(lost, " and ")
 }

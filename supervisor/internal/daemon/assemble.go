@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"runtime"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 	"github.com/supervisord/supervisord/supervisor/agent"
@@ -113,13 +114,19 @@ func (s *Daemon) assembleHost(p *probe.Prober, routes *direct.Routes) {
 func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *direct.Routes, own *relays.Engine) node.Parts {
 	o := s.options
 	traffic := direct.Traffic{Routes: routes, Logs: s.access, Sockets: sample.InFlight}
+	long := traffic
+	long.Sockets = func(ipv6 bool) (map[string]int, error) {
+		// The margin covers a request that nginx sent just after it confirmed the drain.
+		return sample.InFlightFor(state.DefaultDrain-time.Second, ipv6)
+	}
 	responses := &served.Counter{Logs: traffic, Current: s.replica.Current}
 	return node.Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
 		Engine: s.engine, HasFiles: s.engine.HasFiles, RunHook: engine.Hooks{Engine: s.engine}.Run, Balance: s.balance,
 		Prober: prober{p, routes}, Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
-		File: specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
+		LongRequests: func() (map[string]int, error) { return long.InFlight(true) },
+		File:         specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs: &certs.CertifierOptions{
 			Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS,
 			Challenges: s.listeners.Challenge, Pages: s.publicPage(),

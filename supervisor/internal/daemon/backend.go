@@ -151,11 +151,21 @@ func (s *Daemon) caches() balance.Caches {
 	return c
 }
 
+// declareSession implements instances.Local.Declare.
+func (s *Daemon) declareSession(container string) (done func()) {
+	for _, k := range s.node.Agent.Containers() {
+		if k.ID == container {
+			return s.sampler.Declare(k.PID, "exec")
+		}
+	}
+	return func() {}
+}
+
 // instances returns access to this host's instances.
 func (s *Daemon) instances() instances.Local {
 	return instances.Local{
 		Cluster: s.replica, Use: s.node.Observer.Points, Tail: engineLogs(s.engine), Saved: s.logs,
-		Nginx: s.balance.Logs, Serve: engine.Sessions{Engine: s.engine}.Serve, RunOnce: s.runOnce,
+		Nginx: s.balance.Logs, Serve: engine.Sessions{Engine: s.engine}.Serve, Declare: s.declareSession, RunOnce: s.runOnce,
 		Propose: s.node.Cluster.Propose, Log: s.options.Log.With("part", "instances"),
 	}
 }

@@ -41,7 +41,8 @@ func targetOf(c state.Cluster, k agent.Container) sample.Target {
 	if service.Autoscale != nil && len(k.HealthCommand) > 0 {
 		t.CheckTimeout = k.HealthTimeout
 	}
-	t.Work = mayBeChosen(c, k.Service)
+	// A database's sockets show its connections between two queries.
+	t.Work = mayBeChosen(c, k.Service) || service.Database != nil
 	return t
 }
 

@@ -77,6 +77,7 @@ type Node struct {
 	health     HostHealth
 	Waker      *wake.Waker
 	gauge      *gauge.Gauge
+	requests   *longRequests
 	Notifier   *notify.Sender
 	history    *history.Recorder
 	// Maintenance is the zero value if maintenance is disabled.
@@ -240,6 +241,11 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		o.Connected = n.marker.Connected
 	}
 	o.Work, _ = p.Sampler.(agent.WorkReader)
+	if p.LongRequests != nil {
+		peers, _ := p.Peers.(requestPeers)
+		n.requests = &longRequests{host: p.Self.Name, current: n.Cluster.Current, local: p.LongRequests, peers: peers, log: log}
+		o.Awaited = n.requests.awaited
+	}
 	if p.Logs != nil {
 		o.SaveLog = p.Logs.SaveFailed
 		o.SaveStoppedLog = p.Logs.SaveStopped

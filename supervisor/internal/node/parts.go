@@ -127,6 +127,8 @@ type Parts struct {
 	// InFlight counts the requests awaiting a response, by address. It includes
 	// IPv6 addresses only if ipv6 is set. It may be nil.
 	InFlight func(ipv6 bool) (map[string]int, error)
+	// LongRequests implements peer.LongRequests. It may be nil.
+	LongRequests func() (map[string]int, error)
 	// Dial connects to an instance on another host. If it is nil, TCP is used.
 	Dial func(ctx context.Context, address string) error
 	File specsync.File

@@ -30,6 +30,9 @@ func (n *Node) Services(servers membership.Servers, images peer.Images, logs pee
 	if n.gauge != nil {
 		s.Gauge = n.gauge
 	}
+	if n.requests != nil {
+		s.LongRequests = n.requests
+	}
 	if n.frames != nil {
 		s.Frames = n.frames
 	}
