@@ -105,6 +105,21 @@ func TestSurgeNeedsNoLastingQueue(t *testing.T) {
 	}
 }
 
+// Requests that nginx starts to hold can raise the measured rate for a moment.
+func TestLockIsNoSurge(t *testing.T) {
+	in := Input{Now: now(), Policy: Policy{Min: 5, Max: 60}, Desired: 5, Ready: 5, TimeToServe: time.Second}
+	f := Frame{Counted: 5, CPUs: 0.5, Served: 13, ServedEach: 2.6, Use: Use{CPU: 0.004, Requests: 13, InFlight: 2}}
+	in.Frames = repeat(120, f)
+	for n, rate := range []float64{13, 35} {
+		f.Served, f.ServedEach, f.Queued = 6.5-3.25*float64(n), 1.3-0.65*float64(n), 20*float64(n+1)
+		f.Use[Requests], f.Use[InFlight] = rate, f.Queued+8
+		in = in.with(newest(2-n, f))
+	}
+	if d := Decide(in); d.Changes() {
+		t.Error(d.Sentence("it"))
+	}
+}
+
 func TestMarginFollowsRises(t *testing.T) {
 	wanted := func(in Input) int { return Decide(in).Wanted }
 	calm, bursty := quiet(14), quiet(14).with(burst(700, 9), burst(500, 9), burst(300, 9))

@@ -136,6 +136,9 @@ func (q *queues) isSurge(from, i int) bool {
 	hasRisen := f.Use[Requests] > leastRise*usual*float64(q.frames[from].ready())
 	isSlower := f.Use[LatencyP95] > q.frames[calm].Use[LatencyP95]+queueDelay.Seconds()
 	isServing := q.finished(i)+q.finished(i-1) > usual
+	if q.countsResponses {
+		isServing = q.servedSince(from, i) > (1-flat)*usual
+	}
 	return hasRisen && isServing && (isSlower || f.Queued > float64(f.ready()))
 }
 
@@ -151,7 +154,7 @@ func (q *queues) isPaused(from, i int) bool {
 		return f.cores() < before.cores()/2
 	}
 	usual := q.rate(max(0, calm-q.count(time.Minute)), calm+1)
-	return min(q.servedEach(i), q.finished(i)) < usual/2
+	return min(q.servedSince(from, i), q.finished(i)) < usual/2
 }
 
 // turnedBlind reports whether requests were counted earlier in the history but are not
