@@ -57,6 +57,8 @@ type contestant struct {
 	busy    float64 // CPU used, in hours at the limit
 	count   int
 	changes int
+	// counts has the count in each second.
+	counts []int
 }
 
 func contestants() []*contestant {
@@ -89,6 +91,7 @@ func contestants() []*contestant {
 func BenchmarkAutoscalers(b *testing.B) {
 	b.Run("true-pace", truePace)
 	b.Run("runtimes", runtimes)
+	b.Run("day", runtimesDay)
 	loads := autoscaletest.Loads(1)[:1]
 	if dir := os.Getenv("SUPERVISORD_TRACES"); dir != "" {
 		recorded, err := autoscaletest.ReadLoads(dir)
@@ -219,6 +222,9 @@ func (s *site) count(c *contestant, status api.Status, at time.Duration, hours f
 			}
 		}
 		c.count = v.Desired
+		for len(c.counts) <= int(at.Seconds()) {
+			c.counts = append(c.counts, c.count)
+		}
 		if c.rule == nil || v.CPU == nil {
 			continue
 		}

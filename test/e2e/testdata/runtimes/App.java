@@ -1,5 +1,7 @@
 import com.sun.net.httpserver.HttpServer;
+import java.io.File;
 import java.io.IOException;
+import java.lang.management.ManagementFactory;
 import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.nio.ByteBuffer;
@@ -7,7 +9,10 @@ import java.nio.charset.StandardCharsets;
 import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.Executors;
 
-/** Runs $QUERY for each request, on four threads and connections, without a driver. */
+/**
+ * Runs $QUERY for each request, on four threads and connections, without a driver. $WORK_MS and $TASK_AT add CPU
+ * usage; see runtimesDay.
+ */
 public class App {
     static String exchange(Socket db, String type, String body) throws IOException {
         var message = ByteBuffer.allocate(type.length() + 4 + body.length());
@@ -22,7 +27,22 @@ public class App {
         return received;
     }
 
-    public static void main(String[] args) throws IOException {
+    static void work(String ms) {
+        if (ms == null) return;
+        var threads = ManagementFactory.getThreadMXBean();
+        long end = threads.getCurrentThreadCpuTime() + Long.parseLong(ms) * 1_000_000;
+        while (threads.getCurrentThreadCpuTime() < end) {}
+    }
+
+    static void runTasks(String at) throws InterruptedException {
+        while (at != null) {
+            Thread.sleep(200);
+            if (!new File("/app/task").exists()) continue;
+            while ((System.currentTimeMillis() / 1000 - Long.parseLong(at)) % 60 < 5) {}
+        }
+    }
+
+    public static void main(String[] args) throws IOException, InterruptedException {
         var pool = new ArrayBlockingQueue<Socket>(4);
         while (pool.remainingCapacity() > 0) {
             var db = new Socket(System.getenv("PGHOST"), 5432);
@@ -34,6 +54,7 @@ public class App {
         var server = HttpServer.create(new InetSocketAddress(4000), 512);
         server.createContext("/admin", request -> request.sendResponseHeaders(200, -1));
         server.createContext("/", request -> workers.execute(() -> {
+            work(System.getenv("WORK_MS"));
             var db = pool.remove();
             try (request) {
                 request.sendResponseHeaders(exchange(db, "Q", query).contains("SELECT 1") ? 200 : 500, -1);
@@ -44,5 +65,6 @@ public class App {
             }
         }));
         server.start();
+        runTasks(System.getenv("TASK_AT"));
     }
 }

@@ -1,6 +1,11 @@
-"""Runs $QUERY for each request, on one connection per worker, without a driver."""
+"""Runs $QUERY for each request, on one connection per worker, without a driver.
+
+$WORK_MS and $TASK_AT add CPU usage; see runtimesDay.
+"""
 import os
 import socket
+import threading
+import time
 
 db = socket.create_connection((os.environ["PGHOST"], 5432))
 
@@ -19,7 +24,22 @@ def exchange(kind, body):
 exchange(b"", b"\0\3\0\0user\0postgres\0\0")
 
 
+def task():
+    while True:
+        time.sleep(0.2)
+        if os.path.exists("/app/task"):
+            while (time.time() - int(os.environ["TASK_AT"])) % 60 < 5:
+                pass
+
+
+if "TASK_AT" in os.environ:
+    threading.Thread(target=task, daemon=True).start()
+
+
 def app(environ, start_response):
+    end = time.thread_time() + int(os.environ.get("WORK_MS", 0)) / 1000
+    while environ["PATH_INFO"] == "/" and time.thread_time() < end:
+        pass
     ok = environ["PATH_INFO"] != "/" or b"SELECT 1" in exchange(b"Q", os.environb[b"QUERY"] + b"\0")
     start_response("200 OK" if ok else "500 Internal Server Error", [("Content-Length", "0")])
     return []
