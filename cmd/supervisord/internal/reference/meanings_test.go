@@ -126,7 +126,8 @@ func meanings() map[string]string {
 		"x-ingress.idle_ignore.user_agents": "parts of `User-Agent`, in any case, " +
 			"whose `GET` and `HEAD` requests neither wake a sleeping site nor keep it awake",
 		"x-ingress.slow_start": "time over which a new instance ramps up to its full share of requests (default: none)",
-		"x-ingress.drain": fmt.Sprintf("time a stopping instance has to finish in-flight requests (default %s)",
+		"x-ingress.drain": fmt.Sprintf("time a stopping instance has to finish in-flight requests "+
+			"(default %s, or `timeouts.read` for requests whose responses have not started)",
 			state.DefaultDrain),
 		"x-ingress.tls":                     "`auto` obtains a certificate, `manual` uses one that you import (default: off)",
 		"x-ingress.hsts":                    "how long browsers use only HTTPS (default: no HSTS)",
