@@ -116,13 +116,19 @@ func (c *evaluation) scaleIn(v vote, reason Reason) {
 		d.hold(ReasonHostFull)
 	case c.capacity.queueFrom >= 0:
 		d.hold(ReasonQueueing)
-	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired, c.recentlyKilled(), c.testCount() > 0,
+	case !c.h.covers(in, c.Policy.In.span()) || v.stood >= c.Desired, c.recentlyKilled(), c.mayHideLoad(),
 		c.Now.Sub(c.capacity.queuedAt) < min(time.Minute, c.Policy.In.span()):
 		d.hold(ReasonStabilizing)
 	default:
 		d.limit(ReasonStabilizing, max(d.To, v.stood))
 		c.pace(reason)
 	}
+}
+
+// mayHideLoad reports whether the CPU usage that is being ignored may still turn out to be load.
+func (c *evaluation) mayHideLoad() bool {
+	f := c.h.newest()
+	return c.testCount() > 0 || (f.OwnCPU > 0 && f.OwnCPU+f.Use[CPU] >= saturation)
 }
 
 // pace applies the overload check, the cooldown and the step to a scale-in.

@@ -11,6 +11,8 @@ const (
 	ownRise = 0.15
 	// taskFor is how long a periodic task or a warm-up is assumed to last.
 	taskFor = 30 * time.Second
+	// longestTask is the time after which a full CPU counts as load. A backlog of work fills an added instance too.
+	longestTask = 2 * time.Minute
 )
 
 // OwnUsage finds the CPU that each instance uses regardless of requests, such as for a periodic task or a cache that it fills.
@@ -18,23 +20,28 @@ const (
 // counted. The zero value has seen no frames.
 //
 // Usage that rises without more requests is ignored for 30s, unless the requests in flight account for it. It may
-// then add one instance. If that lowers the usage, or if requests queue while the instances serve, it is load.
+// then add one instance. It is load if that lowers it, if requests queue or keep accounting for it while the instances
+// serve, or if it fills the CPU for two minutes.
 type OwnUsage struct {
 	// cores and requests are the service's usual usage and request rate, and inFlight its usual requests in flight.
 	cores, requests, inFlight float64
 	frames                    int
-	// lasted is the duration of the current rise, and queued the duration of a queue in it.
-	lasted, queued time.Duration
-	test           usageTest
-	// ownFor is the duration of the longest rise that was tested in vain, or 0.
-	ownFor time.Duration
+	// lasted is the duration of the current rise. queued and explained are the durations for which requests have
+	// queued in it, and have been in flight to account for it.
+	lasted, queued, explained time.Duration
+	test                      usageTest
+	// ownFor and ownCores are the longest duration and the highest usage of the rises that were tested in vain, or 0.
+	ownFor   time.Duration
+	ownCores float64
 }
 
 // usageTest compares the highest usage of an instance in a rise with that after an instance was added.
 type usageTest struct {
 	count         int
 	before, after float64
-	measured      time.Duration
+	// wasFull and isFull are set if the CPU limit hides those values.
+	wasFull, isFull bool
+	measured        time.Duration
 }
 
 // Mark records the next frame. It moves the instances' own usage from Use to OwnCPU, and may set TestCount.
@@ -45,10 +52,6 @@ func (u *OwnUsage) Mark(p Policy, f *Frame) {
 	p = p.WithDefaults()
 	if u.frames == 0 {
 		u.accept(f)
-		if f.Served > 0 {
-			// A request uses at most one core while it is in flight.
-			u.cores = min(u.cores, max(f.Use[InFlight], f.Use[Requests]*f.Use[LatencyP95]))
-		}
 	}
 	if !u.hasRisen(f, p.SampleEvery) {
 		u.endRise()
@@ -56,7 +59,7 @@ func (u *OwnUsage) Mark(p Policy, f *Frame) {
 		return
 	}
 	u.follow(f, p.SampleEvery)
-	isKnown := u.ownFor > 0 && u.lasted <= 2*u.ownFor+taskFor
+	isKnown := u.lasted <= 2*u.ownFor+taskFor && f.cores() <= unprovenStep*u.ownCores
 	isAdded := u.test.count > 0 && f.ready() > u.test.count
 	isOverdue := !isKnown && !isAdded && u.lasted > taskFor
 	isHigh := f.Use[CPU] > cmp.Or(p.Bands[CPU].Above, defaultBands()[CPU].Above)
@@ -66,7 +69,7 @@ func (u *OwnUsage) Mark(p Policy, f *Frame) {
 		return
 	}
 	if isHigh && !isKnown && !isAdded && (isOverdue || u.isInFlight(f)) {
-		u.test = usageTest{count: f.ready(), before: max(u.test.before, f.cores())}
+		u.test = usageTest{count: f.ready(), before: max(u.test.before, f.cores()), wasFull: f.AtLimit()}
 	}
 	if u.test.count > 0 && !isKnown {
 		f.TestCount = u.test.count + 1
@@ -103,43 +106,53 @@ func (u *OwnUsage) isInFlight(f *Frame) bool {
 	return f.Use[InFlight]-u.inFlight > (f.cores()*float64(f.ready())-u.cores)/2
 }
 
-// isQueueing reports whether requests wait for instances that serve. A task that blocks them would block new ones too.
+// isQueueing reports whether requests wait for the instances.
 func (u *OwnUsage) isQueueing(f *Frame) bool {
-	isServing := f.Served > flat*f.Use[Requests] || u.lasted > taskFor
 	waiting := f.Use[InFlight] - 2*u.inFlight - queueDelay.Seconds()*f.Use[Requests]
-	return isServing && waiting > float64(f.ready())+chance*math.Sqrt(u.inFlight+1)
+	return waiting > float64(f.ready())+chance*math.Sqrt(u.inFlight+1)
 }
 
 // follow records a frame of the current rise.
 func (u *OwnUsage) follow(f *Frame, every time.Duration) {
 	u.lasted += every
-	if u.queued += every; !u.isQueueing(f) {
+	// A task that blocks the instances would block new ones too.
+	isServing := f.Served > flat*f.Use[Requests] || u.lasted > taskFor
+	if u.queued += every; !isServing || !u.isQueueing(f) {
 		u.queued = 0
 	}
-	if t := &u.test; t.count > 0 && f.Counted > t.count {
-		t.after, t.measured = max(t.after, f.cores()), t.measured+every
+	if u.explained += every; !isServing || !u.isInFlight(f) {
+		u.explained = 0
 	}
-	if u.test.measured > 0 && !u.test.isLower() {
-		u.ownFor = max(u.ownFor, u.lasted)
+	t := &u.test
+	if t.count > 0 && f.Counted > t.count {
+		t.after, t.isFull, t.measured = max(t.after, f.cores()), t.isFull || f.AtLimit(), t.measured+every
+	}
+	if t.measured > 0 && !t.isFull && !t.isLower() {
+		u.remember()
 	}
 }
 
-// isLoad reports whether more instances help. Unless requests account for the usage, it may be lower only because
-// the new instance is the last one that warms up.
+// remember records that the current rise is the instances' own.
+func (u *OwnUsage) remember() {
+	u.ownFor, u.ownCores = max(u.ownFor, u.lasted), max(u.ownCores, u.test.before)
+}
+
+// isLoad reports whether more instances may help. A lower usage needs time as proof, because the new instance may
+// just be the last one that warms up.
 func (u *OwnUsage) isLoad(f *Frame) bool {
-	proof := taskFor + taskFor/2
-	if u.isInFlight(f) {
-		proof = queueProof
-	}
-	return u.queued > queueProof || (u.test.measured > proof && u.test.isLower())
+	hasFallen := u.test.measured > taskFor+taskFor/2 && u.test.isLower()
+	staysFull := f.AtLimit() && u.lasted > longestTask
+	return u.queued > queueProof || u.explained > 2*queueProof || hasFallen || staysFull
 }
 
-// isLower reports whether the usage fell by at least half as much as shared work would have.
-func (t usageTest) isLower() bool { return t.after < t.before*(1-0.5/float64(t.count+1)) }
+// isLower reports whether the usage fell by at least half as much as shared work would have, or fell below the limit.
+func (t usageTest) isLower() bool {
+	return (t.wasFull && !t.isFull) || t.after < t.before*(1-0.5/float64(t.count+1))
+}
 
 func (u *OwnUsage) endRise() {
 	if u.test.count > 0 {
-		u.ownFor = max(u.ownFor, u.lasted)
+		u.remember()
 	}
-	u.lasted, u.queued, u.test = 0, 0, usageTest{}
+	u.lasted, u.queued, u.explained, u.test = 0, 0, 0, usageTest{}
 }

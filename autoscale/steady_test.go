@@ -165,3 +165,59 @@ func TestCostlierRequestsAreLoad(t *testing.T) {
 		}
 	}
 }
+
+// playWork plays a service with 20 quick requests per second, and returns its counts. From the second 120 on, its instances
+// share further work in cores, for which some requests may be in flight. Each also uses some cores of its own then.
+func playWork(shared, inFlight, own float64, seconds int) (counts []int) {
+	var usage OwnUsage
+	in := Input{Policy: Policy{Min: 1, Max: 8, Bands: Bands{CPU: band()}}, TimeToServe: time.Second, Desired: 1}
+	for second := range seconds {
+		on, n := during(120, seconds, 1, 0)(second), float64(in.Desired)
+		f := Frame{At: now().Add(time.Duration(second) * time.Second), Counted: in.Desired, CPUs: 1, Served: 20, ServedEach: 20 / n}
+		f.Use = Use{CPU: min(1, (0.02+on*shared)/n+on*own), Requests: 20, InFlight: 0.2 + on*inFlight, LatencyP50: 0.01, LatencyP95: 0.02}
+		usage.Mark(in.Policy, &f)
+		in.Frames, in.Now, in.Ready = append(in.Frames, f), f.At, in.Desired
+		switch in.Desired = Decide(in).To; {
+		case in.Desired > in.Ready:
+			in.LastOut = f.At
+		case in.Desired < in.Ready:
+			in.LastIn = f.At
+		}
+		counts = append(counts, in.Desired)
+	}
+	return counts
+}
+
+func TestSharedWorkIsLoadWithoutMoreRequests(t *testing.T) {
+	for name, tc := range map[string]struct {
+		cores, inFlight float64
+		within          int
+	}{
+		"two reports":              {2, 2, 20},
+		"four reports":             {4, 4, 20},
+		"some background work":     {1.6, 0, 90},
+		"a backlog of shared work": {5, 0, 150},
+	} {
+		counts := playWork(tc.cores, tc.inFlight, 0, 900)
+		if least := slices.Min(counts[120+tc.within:]); tc.cores/float64(least) > band().Above {
+			t.Errorf("%s: only %d instances", name, least)
+		}
+	}
+}
+
+func TestLastingOwnUsageIsTestedOnce(t *testing.T) {
+	counts := playWork(0, 0, 0.8, 3000)
+	if most, later := slices.Max(counts), slices.Max(counts[400:]); most != 2 || later != 1 {
+		t.Errorf("at most %d instances, and later %d", most, later)
+	}
+}
+
+func TestSlowDependencyInARiseLeavesNoCapacity(t *testing.T) {
+	for seed := range uint64(4) {
+		s := site{seed: seed, policy: Policy{Min: 1, Max: 30}, workers: 8, spread: 0.3, cost: 0.001, start: 2, count: 1}
+		s.rate, s.takes = during(120, math.MaxInt, 60, 20), during(120, 185, 0.3, 0.05)
+		if d := s.run(1000).last; d.To > 1 {
+			t.Error(d.Sentence("it"))
+		}
+	}
+}

@@ -12,6 +12,8 @@ const (
 	busyThread = 0.75
 	// mostGrowth is the factor by which one measurement may raise the count.
 	mostGrowth = 5
+	// quickAgainAfter is the time after a scale-out within which responses are quick again if that has ended their queue.
+	quickAgainAfter = 20 * time.Second
 )
 
 // throughput is what the frames show about the requests per second that an instance can serve. It is the capacity of
@@ -55,11 +57,19 @@ func (q *queues) throughput(confirmed float64) throughput {
 	weight := min(0.5, float64(q.every)/float64(costOver))
 	fade := 1 - float64(q.every)/float64(modelSpan)
 	var guess, sustained, latency float64
-	// A guess is confirmed once the service is calm with more than provenAt instances, unless that is 0.
+	// A guess is confirmed once the service is calm and as quick as usual with more than provenAt instances, unless that is 0.
 	var guessed, provenAt int
+	// addedAt is the latest scale-out, and quickAt the latest frame soon after one whose responses were quick.
+	var addedAt, quickAt int
 	for i := range q.frames {
 		f, o := &q.frames[i], &t.current
 		each := f.Use[Requests] / float64(max(1, f.ready()))
+		if f.ready() > q.frames[max(0, i-1)].ready() {
+			addedAt = i
+		}
+		if i-addedAt <= q.count(quickAgainAfter) && f.Use[LatencyP50] <= (1+2*flat)*q.usualP50 {
+			quickAt = i
+		}
 		if q.waiting(i) > 0 {
 			if o.frames == 0 {
 				*o = overload{from: i, holders: f.ready(), carried: t.carried, confirmed: t.confirmed, atMost: math.Inf(1)}
@@ -75,7 +85,7 @@ func (q *queues) throughput(confirmed float64) throughput {
 				provenAt = o.holders
 			}
 		}
-		if provenAt > 0 && f.ready() > provenAt && i-guessed <= q.count(guessFor) {
+		if provenAt > 0 && f.ready() > provenAt && quickAt >= addedAt && i-guessed <= q.count(guessFor) {
 			t.confirmed, t.measured, provenAt = guess, true, 0
 		}
 		*o = overload{}
