@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
@@ -24,10 +25,19 @@ func (a *Agent) awaitJobs(ctx context.Context, op Op) error {
 		k.PID = inspected.PID
 	}
 	end := time.Now().Add(maxJobWait)
+	var awaited []string
 	for first := true; k.PID != 0 && time.Now().Before(end); first = false {
 		jobs, err := a.Work.Jobs(k.PID)
 		a.warnUnreadWork(ctx, k, err)
-		if c, _ := a.Replica.Current(); len(jobs) == 0 || !stopCanWait(c, op.Instance.ID) {
+		if first {
+			awaited = jobs
+		}
+		c, _ := a.Replica.Current()
+		if isScaleIn(c, op.Instance.Service) {
+			// A worker takes further jobs until its stop signal, so it may never be idle.
+			jobs = slices.DeleteFunc(slices.Clone(jobs), func(job string) bool { return !slices.Contains(awaited, job) })
+		}
+		if len(jobs) == 0 || !stopCanWait(c, op.Instance.ID) {
 			return nil
 		}
 		if first {
@@ -38,6 +48,11 @@ func (a *Agent) awaitJobs(ctx context.Context, op Op) error {
 		}
 	}
 	return nil
+}
+
+func isScaleIn(c state.Cluster, service string) bool {
+	s, _ := c.Service(service)
+	return s.Autoscale != nil && !c.Asleep(service)
 }
 
 // stopCanWait reports whether a drain is still optional: nothing since its start needs the instance gone.

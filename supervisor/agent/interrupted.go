@@ -59,6 +59,9 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 		a.warnUnreadWork(ctx, k, err)
 		if after.ExitCode != 0 || readAt.Sub(signaled) < promptExit {
 			e.Names = jobs[:min(len(jobs), maxNamedJobs)]
+			if after.ExitCode == 0 {
+				e.Reason = "it exited immediately with code 0, so the jobs may also have just finished"
+			}
 		}
 	}
 	if e.Count == 0 && len(e.Names) == 0 {

@@ -1,11 +1,13 @@
 package agent_test
 
 import (
+	"fmt"
 	"io/fs"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -109,4 +111,28 @@ func TestOptionalStopWaitsForJobs(t *testing.T) {
 			})
 		})
 	}
+}
+
+// overlappingJobs is a worker that starts a job of two minutes every minute.
+type overlappingJobs struct{ declaredWork }
+
+func (w overlappingJobs) Jobs(pid int) ([]string, error) {
+	_, err := w.declaredWork.Jobs(pid)
+	minute := time.Now().Unix() / 60
+	return []string{fmt.Sprint(minute - 1), fmt.Sprint(minute)}, err
+}
+
+func TestScaleInWaitsForNoLaterJobs(t *testing.T) {
+	onHost(t, behaving(agenttest.Behaviour{}), agenttest.BalancerOptions{}, func(r *rig) {
+		r.deploy("web", func(s *state.Service) { s.Autoscale = &autoscale.Policy{Min: 1, Max: 2} })
+		i := r.ready("web", 1)
+		r.stop(nil)
+		r.work = overlappingJobs{declaredWork{engine: r.engine}}
+		r.state.must(t, state.Drain{ID: i.ID, AfterJobs: true})
+		r.start()
+		if time.Sleep(time.Minute); r.phase(i.ID) != state.Draining {
+			t.Error("the instance was stopped during its first jobs")
+		}
+		r.until(2*time.Minute, "gone", func() bool { return r.phase(i.ID) == "" })
+	})
 }

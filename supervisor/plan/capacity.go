@@ -54,12 +54,14 @@ func (r *round) connectionBound(service string) (bound autoscale.ConnectionBound
 		for name, each := range db.PerInstance {
 			free -= each * r.connected(name, name == service)
 		}
-		if s, _ := r.Cluster.Service(service); db.Exhausted {
+		// If other clients hold most connections, fewer instances would not help.
+		isExhausted := db.Exhausted && 2*db.Other < db.Limit
+		if s, _ := r.Cluster.Service(service); isExhausted {
 			// No instance is removed only to make room for a later rollout.
 			free += own * r.surge(s, desiredOf(r.Cluster, service)+1)
 		}
 		if fit := max(0, free/own); bound.Database == "" || fit < bound.Instances {
-			bound = autoscale.ConnectionBound{Database: db.Database, Limit: db.Limit, PerInstance: own, Instances: fit, Exhausted: db.Exhausted}
+			bound = autoscale.ConnectionBound{Database: db.Database, Limit: db.Limit, PerInstance: own, Instances: fit, Exhausted: isExhausted}
 		}
 	}
 	return bound
@@ -78,7 +80,7 @@ func (r *round) connected(name string, scaling bool) (count int) {
 	for i := range r.Cluster.Of(name) {
 		// The desired count does not include these instances.
 		additional := !replicated || i.Role == state.RoleCanary || i.Role == state.RoleJob
-		if i.Active() && additional {
+		if i.AfterJobs || (i.Active() && additional) {
 			count++
 		}
 	}

@@ -50,3 +50,14 @@ func TestExhaustedDatabaseUndoesScaleOuts(t *testing.T) {
 		t.Error(why)
 	}
 }
+
+func TestOutsideClientRemovesNoInstance(t *testing.T) {
+	r := newScalingRig(t, state.Format)
+	r.run(4, 1, r.pools(1))
+	before := r.scale("api").Desired
+	full := r.pools(1)
+	full.Connections = full.MaxConnections
+	if r.run(5, 1, full); before == 2 || r.scale("api").Desired != before {
+		t.Errorf("%d instances, and before %d", r.scale("api").Desired, before)
+	}
+}

@@ -44,5 +44,5 @@ func interrupted(e state.Event) string {
 	if e.Count > 0 {
 		lost = append(lost, count(e.Count, "open connection", "open connections")+" at the end of its drain time (x-ingress.drain)")
 	}
-	return e.Instance + " was stopped with " + strings.Join(lost, " and ")
+	return withReason(e.Instance+" was stopped with "+strings.Join(lost, " and "), e.Reason)
 }
