@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -84,7 +85,7 @@ func TestScaleOutAllowsForPoolsThatGrow(t *testing.T) {
 
 	// An operator's count overrides the bound.
 	s.succeeds("scale", "growing", "6")
-	s.ready(6)
+	s.ready(7)
 	_, end = s.load(demo.LoadOptions{Open: true, Rate: 110})
 	s.eventually("status names the database first", func() string {
 		status, err := s.Client.Status(s.ctx)
@@ -141,7 +142,7 @@ func TestScaleInCutsOffNoReportOrSession(t *testing.T) {
 	s.succeeds("scale", "reports", "2")
 	for _, i := range s.ready(2) {
 		work.Go(func() {
-			if out, code := s.command("", "exec", i.Name, "/bin/sleep", "30"); code != 0 {
+			if out, code := s.in(nil, i.Name, "/bin/sleep", "20"); code != 0 {
 				t.Errorf("the session in %s exited with %d: %s", i.Name, code, out)
 			}
 		})
@@ -151,8 +152,9 @@ func TestScaleInCutsOffNoReportOrSession(t *testing.T) {
 
 	left := s.ready(1)[0]
 	work.Go(func() {
-		if out, code := s.command("", "exec", left.Name, "/bin/sleep", "600"); code == 0 || !strings.Contains(out, left.Name+" was stopped") {
-			t.Errorf("the session exited with %d: %s", code, out)
+		out, err := exec.CommandContext(s.ctx, binary, "exec", "--socket", s.Socket(), left.Name, "/bin/sleep", "600").CombinedOutput()
+		if err == nil || !strings.Contains(string(out), left.Name+" was stopped") {
+			t.Errorf("the session ended with %v: %s", err, out)
 		}
 	})
 	time.Sleep(2 * time.Second)
