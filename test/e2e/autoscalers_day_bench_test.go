@@ -13,18 +13,17 @@ import (
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 )
 
-// dayContestants returns each runtime with default settings, and with thresholds and requests that use enough CPU for them.
+// dayContestants returns each runtime with default settings, and with the thresholds of the example.
 func dayContestants(b *testing.B, dir string) (all []*contestant) {
 	for _, c := range runtimeApps(b, dir) {
 		limited := *c
 		limited.name, limited.keys = c.name+"-thresholds", exampleThresholds
-		limited.app = strings.NewReplacer(`cpus: "0.5"`, `cpus: "0.15"`, "PGHOST:", "WORK_MS: 6, PGHOST:").Replace(c.app)
 		all = append(all, c, &limited)
 	}
 	for n, c := range all {
 		// Concurrent tasks and starts would measure the host instead of the rule.
-		c.delay = 10 * n
-		c.app = strings.Replace(c.app, "PGHOST:", fmt.Sprintf("TASK_AT: %d, PGHOST:", c.delay), 1)
+		c.delay = 12 * n
+		c.app = strings.Replace(c.app, "PGHOST:", fmt.Sprintf("TASK_AT: %d, PGHOST:", 10*n), 1)
 	}
 	return all
 }
@@ -33,7 +32,7 @@ func dayContestants(b *testing.B, dir string) (all []*contestant) {
 // While they are idle, each instance fills its CPU for 5 s every minute. It prints each period's results, and plots
 // the highest count of every 10 s.
 func runtimesDay(b *testing.B) {
-	const idle, peak, steady = 0.1, 3, 1.8
+	const idle, peak, steady = 0.1, 3, 1.5
 	level := func(load float64, seconds int) []float64 { return slices.Repeat([]float64{load}, seconds) }
 	for b.Loop() {
 		dir := b.TempDir()
@@ -44,10 +43,10 @@ func runtimesDay(b *testing.B) {
 			name string
 			load []float64
 		}{
-			{"Idle", level(idle, 130)},
-			{"The peak and the first minute of steady load", slices.Concat(level(idle, 1), level(peak, 30), level(steady, 60+all[len(all)-1].delay))},
+			{"Idle", level(idle, 125)},
+			{"The peak and the first minute of steady load", slices.Concat(level(idle, 1), level(peak, 20), level(steady, 60+all[len(all)-1].delay))},
 			{"Steady load", level(steady, 540)},
-			{"Idle again", level(idle, 180)},
+			{"Idle again", level(idle, 150)},
 		} {
 			task := filepath.Join(dir, "task")
 			if err := os.RemoveAll(task); err != nil {

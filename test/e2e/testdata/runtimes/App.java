@@ -1,7 +1,6 @@
 import com.sun.net.httpserver.HttpServer;
 import java.io.File;
 import java.io.IOException;
-import java.lang.management.ManagementFactory;
 import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.nio.ByteBuffer;
@@ -10,8 +9,8 @@ import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.Executors;
 
 /**
- * Runs $QUERY for each request, on four threads and connections, without a driver. $WORK_MS and $TASK_AT add CPU
- * usage; see runtimesDay.
+ * Runs $QUERY for each request, on four threads and connections, without a driver. $TASK_AT adds a periodic
+ * task; see runtimesDay.
  */
 public class App {
     static String exchange(Socket db, String type, String body) throws IOException {
@@ -25,13 +24,6 @@ public class App {
             received = received.concat(new String(data, 0, n, StandardCharsets.ISO_8859_1));
         }
         return received;
-    }
-
-    static void work(String ms) {
-        if (ms == null) return;
-        var threads = ManagementFactory.getThreadMXBean();
-        long end = threads.getCurrentThreadCpuTime() + Long.parseLong(ms) * 1_000_000;
-        while (threads.getCurrentThreadCpuTime() < end) {}
     }
 
     static void runTasks(String at) throws InterruptedException {
@@ -54,7 +46,6 @@ public class App {
         var server = HttpServer.create(new InetSocketAddress(4000), 512);
         server.createContext("/admin", request -> request.sendResponseHeaders(200, -1));
         server.createContext("/", request -> workers.execute(() -> {
-            work(System.getenv("WORK_MS"));
             var db = pool.remove();
             try (request) {
                 request.sendResponseHeaders(exchange(db, "Q", query).contains("SELECT 1") ? 200 : 500, -1);

@@ -1,5 +1,5 @@
 // Runs $QUERY for each request, on a pool of four connections. It speaks just enough of
-// PostgreSQL's protocol to need no driver. $WORK_MS and $TASK_AT add CPU usage; see runtimesDay.
+// PostgreSQL's protocol to need no driver. $TASK_AT adds a periodic task; see runtimesDay.
 const fs = require("node:fs");
 const http = require("node:http");
 const net = require("node:net");
@@ -37,11 +37,6 @@ for (let n = 0; n < 4; n++) {
   });
 }
 
-function work(ms) {
-  const start = process.cpuUsage();
-  for (let used = start; used.user + used.system < start.user + start.system + 1000 * ms; ) used = process.cpuUsage();
-}
-
 if (process.env.TASK_AT) {
   setInterval(() => {
     const isDue = () => (Date.now() / 1000 - process.env.TASK_AT) % 60 < 5;
@@ -52,7 +47,6 @@ if (process.env.TASK_AT) {
 process.on("SIGTERM", () => process.exit(0));
 http.createServer((request, response) => {
   if (request.url !== "/") return response.end();
-  work(process.env.WORK_MS ?? 0);
   waiting.push(response);
   dispatch();
 }).listen(4000);

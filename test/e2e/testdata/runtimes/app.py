@@ -1,6 +1,6 @@
 """Runs $QUERY for each request, on one connection per worker, without a driver.
 
-$WORK_MS and $TASK_AT add CPU usage; see runtimesDay.
+$TASK_AT adds a periodic task; see runtimesDay.
 """
 import os
 import socket
@@ -37,9 +37,6 @@ if "TASK_AT" in os.environ:
 
 
 def app(environ, start_response):
-    end = time.thread_time() + int(os.environ.get("WORK_MS", 0)) / 1000
-    while environ["PATH_INFO"] == "/" and time.thread_time() < end:
-        pass
     ok = environ["PATH_INFO"] != "/" or b"SELECT 1" in exchange(b"Q", os.environb[b"QUERY"] + b"\0")
     start_response("200 OK" if ok else "500 Internal Server Error", [("Content-Length", "0")])
     return []
