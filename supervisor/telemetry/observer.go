@@ -198,9 +198,6 @@ func (o *Observer) observe(ctx context.Context, now time.Time, c state.Cluster) 
 // Counting takes longer than all other measurements.
 const inFlightMaxAge, idleInFlightMaxAge = 2500 * time.Millisecond, 5500 * time.Millisecond
 
-// possibleQueue is the number of requests in flight at which an instance may have a queue.
-const possibleQueue = 4
-
 // inFlight returns the number of requests that this host has sent to each
 // instance and that await a response, keyed by instance ID. It returns nil if
 // the numbers are unknown.
@@ -212,15 +209,14 @@ func (o *Observer) inFlight(ctx context.Context, now time.Time, c state.Cluster,
 	if len(o.waiting) == 0 && r.Traffic != nil && len(r.Traffic) == 0 {
 		lasts = idleInFlightMaxAge
 	}
-	for id, n := range o.waiting {
-		// The arrival rate includes the growth of a queue, so an old count would make it jump.
-		if i, _ := c.Instances.Get(id); n >= possibleQueue && policyOf(c, i.Service) != nil {
+	// The arrival rate includes the growth of a queue, so an old count would make it jump.
+	for id := range o.waiting {
+		if i, _ := c.Instances.Get(id); policyOf(c, i.Service) != nil {
 			lasts = 0
 		}
 	}
-	for id, counts := range served.Instances(r.Traffic) {
-		// Its responses show that it had about that many in flight, so a queue may be starting.
-		if i, _ := c.Instances.Get(id); policyOf(c, i.Service) != nil && counts.Seconds() >= possibleQueue/2*sampleEvery(c).Seconds() {
+	for id := range served.Instances(r.Traffic) {
+		if i, _ := c.Instances.Get(id); policyOf(c, i.Service) != nil {
 			lasts = 0
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
@@ -159,9 +160,15 @@ func TestQueueIsCountedForEveryReport(t *testing.T) {
 	r := newScalingRig(t, state.Format)
 	o := NewObserver(Options{InFlight: func(bool) (map[string]int, error) { return nil, nil }})
 	for i := range r.c.Replicas("web") {
-		o.waiting, o.counted = map[string]int{i.ID: 30}, r.now
+		o.waiting, o.counted = map[string]int{i.ID: 1}, r.now
 		if got := o.inFlight(t.Context(), r.now.Add(time.Second), r.c, exchange.Report{}); len(got) > 0 {
 			t.Errorf("got the previous count: %v", got)
+		}
+		// A lock may be about to stop the responses of a lightly loaded instance.
+		now := r.now.Add(2 * time.Second)
+		o.inFlight(t.Context(), now, r.c, exchange.Report{Traffic: map[string]accesslog.Counts{i.ID: {Requests: 1}}})
+		if !o.counted.Equal(now) {
+			t.Error("the requests of an instance with one response were not counted")
 		}
 	}
 }
