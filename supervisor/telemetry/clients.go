@@ -272,7 +272,7 @@ func (k *clients) complete(f *autoscale.Frame, by map[string]requestStats, c sta
 		if host == "" {
 			hosts = serving(c)
 		}
-		k.addHeld(f, s.Name, hosts)
+		k.addHeld(f, sum.requests, s.Name, hosts)
 		f.Blind = k.metricsMissing(f.At, *s.Autoscale, hosts)
 	}
 	if s.ScalesOnConnections() {

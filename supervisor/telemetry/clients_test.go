@@ -157,3 +157,28 @@ func TestMissingRequestMetricsAreDetected(t *testing.T) {
 		}
 	}
 }
+
+func TestReleaseOfHeldRequestsIsNoSurge(t *testing.T) {
+	r := newScalingRig(t, state.Format)
+	web := r.c.Spec.Services["web"]
+	web.Ingress = &lbconfig.Ingress{Hosts: []string{"_"}, Port: 80}
+	var k clients
+	// Ten requests arrive each second, and those of three seconds reach the instance together.
+	for n, sent := range []int{10, 10, 10, 10, 10, 0, 0, 0, 40} {
+		r.now = r.now.Add(time.Second)
+		for i := range r.c.Replicas("web") {
+			report := exchange.Report{Host: "a", Traffic: map[string]accesslog.Counts{i.ID: counted(sent, time.Millisecond)}}
+			if n > 4 {
+				report.Facts.Overloads = map[string]problems.Overload{"web": {}}
+			}
+			k.add(r.now, report)
+			break
+		}
+	}
+	f := autoscale.Frame{At: r.now}
+	instances, _ := k.look(r.now)
+	k.complete(&f, instances, r.c, web, "a")
+	if got := f.Use[autoscale.Requests]; got != 10 {
+		t.Errorf("%.1f requests/s, want 10", got)
+	}
+}

@@ -2,6 +2,7 @@ package avoid
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,7 +36,7 @@ func (t *Tracker) recordQueues() {
 	t.queues = queues
 }
 
-// Overloads returns the sites for which nginx was holding or shedding requests at the last call of Observe.
+// Overloads returns the sites for which nginx has held or shed requests within queueWindow of the last call of Observe.
 func (t *Tracker) Overloads() map[string]problems.Overload {
 	if time.Since(t.polledAt) > queueWindow {
 		return nil
@@ -44,7 +45,8 @@ func (t *Tracker) Overloads() map[string]problems.Overload {
 	for name, all := range t.queues {
 		first := all[0]
 		last := all[len(all)-1]
-		if first.Held == 0 && last.Held == 0 && first.Shed == last.Shed {
+		hasHeld := slices.ContainsFunc(all, func(q polledQueue) bool { return q.Held > 0 })
+		if !hasHeld && first.Shed == last.Shed {
 			continue
 		}
 		o := problems.Overload{Held: last.Held, WaitSeconds: last.Seconds}

@@ -31,6 +31,12 @@ func TestOverloadsFollowNginx(t *testing.T) {
 		}
 		wants(0, lbconfig.SiteQueue{Served: 100}, problems.Overload{})
 		wants(2*time.Second, lbconfig.SiteQueue{Served: 140, Held: 14, Shed: 6}, problems.Overload{Held: 14, Served: 20, Excess: 10})
+		// The requests of a short hold count until they have left the window.
+		wants(2*queueWindow, lbconfig.SiteQueue{Served: 140, Shed: 6}, problems.Overload{})
+		wants(time.Second, lbconfig.SiteQueue{Served: 140, Held: 10, Shed: 6}, problems.Overload{Held: 10, Excess: 10})
+		if wants(time.Second, lbconfig.SiteQueue{Served: 140, Shed: 6}, problems.Overload{}); len(tracker.Overloads()) == 0 {
+			t.Error("the site is omitted although its requests were just released")
+		}
 		for cause, want := range map[string]problems.Overload{
 			"route GET /archive/17":          {Route: "GET /archive/:id"},
 			"route POST /reset/correcthorse": {Route: "POST /reset/*"},
