@@ -302,6 +302,16 @@ func TestShortLockAddsNoInstances(t *testing.T) {
 	}
 }
 
+// The instances take several seconds to work off the requests that have waited for the lock.
+func TestEndOfALockAddsNoInstances(t *testing.T) {
+	for seed := range uint64(10) {
+		p := webApp{seed: seed, rate: always(13), cpu: 0.002, wait: 0.17, workers: 4, accepts: true, start: 2, count: 2}
+		if after, _ := p.run(t, disturbance{stopped: true, from: 100, seconds: 8}, 200); after.most > 2 {
+			t.Errorf("seed %d: up to %d instances", seed, after.most)
+		}
+	}
+}
+
 // At the maximum, on a full host or at a connection bound, a queue may have any cause.
 func TestCapacityIsConfirmedOnlyIfInstancesWereAdded(t *testing.T) {
 	full := waiting(6, 3, 200)

@@ -154,7 +154,13 @@ func (q *queues) isPaused(from, i int) bool {
 		return f.cores() < before.cores()/2
 	}
 	usual := q.rate(max(0, calm-q.count(time.Minute)), calm+1)
-	return min(q.servedSince(from, i), q.finished(i)) < usual/2
+	// The queue outlasts the pause, so the first responses afterward do not show a capacity either.
+	var latest, mean float64
+	for n := from; n <= i; n++ {
+		latest = min(q.servedSince(from, n), q.finished(n))
+		mean += latest / float64(i-from+1)
+	}
+	return min(latest, mean) < usual/2
 }
 
 // turnedBlind reports whether requests were counted earlier in the history but are not
