@@ -8,11 +8,14 @@ import (
 	"strings"
 )
 
-// memoryScript prints the container's memory limit under cgroup v2 or v1, and the host's memory statistics.
+// memoryScript prints the container's memory and swap limits under cgroup v2 or v1, and the host's memory statistics.
 const memoryScript = `
 [ -n "${SVD_LOCAL:-}" ] || exit 0
 for file in /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; do
 	[ ! -r "$file" ] || echo "limit:$(cat "$file")"
+done
+for file in /sys/fs/cgroup/memory.swap.max /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes; do
+	[ ! -r "$file" ] || echo "swap:$(cat "$file")"
 done
 [ ! -r /proc/meminfo ] || cat /proc/meminfo
 `
@@ -21,6 +24,8 @@ done
 type memory struct {
 	// limit is the container's limit, and available is what the host has left.
 	limit, available int64
+	// canSwap is set if the container may exceed its limit by using swap space.
+	canSwap bool
 }
 
 func (t tools) memory(ctx context.Context) (memory, error) {
@@ -35,6 +40,9 @@ func (t tools) memory(ctx context.Context) (memory, error) {
 	if kib, err := strconv.ParseInt(strings.TrimSuffix(field(out, "MemAvailable"), " kB"), 10, 64); err == nil {
 		m.available = kib << 10
 	}
+	// Under cgroup v1, the swap limit includes the memory.
+	swap, free := field(out, "swap"), field(out, "SwapFree")
+	m.canSwap = free != "" && free != "0 kB" && swap != "0" && swap != field(out, "limit")
 	return m, nil
 }
 

@@ -149,7 +149,7 @@ func (m *mysql) supersede(ctx context.Context, s myServer, j *myJournal) (rename
 // a driver whose sessions hold a named lock, by which the next claim finds them.
 func (m *mysql) claim(ctx context.Context, into string) (*mysql, error) {
 	claimed := &mysql{tools: m.tools}
-	name := quoteMy(fit("svd."+into, ""))
+	name := myClaimName(into)
 	holder, err := claimed.sql(ctx, "", "DO GET_LOCK("+name+", 0); SELECT IFNULL(NULLIF(IS_USED_LOCK("+name+"), CONNECTION_ID()), '');")
 	if myErrorCode(err) == myUnsupported {
 		// Some versions of Galera have no named locks.
@@ -166,6 +166,9 @@ func (m *mysql) claim(ctx context.Context, into string) (*mysql, error) {
 	return claimed, nil
 }
 
+// myClaimName returns the quoted name of a claim's lock.
+func myClaimName(into string) string { return quoteMy(fit("svd."+into, "")) }
+
 func (m *mysql) Drop(ctx context.Context, into string) error {
 	m, err := m.claim(ctx, into)
 	if err != nil {
@@ -176,6 +179,7 @@ func (m *mysql) Drop(ctx context.Context, into string) error {
 		return err
 	}
 	if s.there[journalName(into)] {
+		defer m.allowFunctions(ctx)()
 		// After an interrupted swap, the journal may hold the only copy of the live triggers.
 		if _, _, err := m.resume(ctx, into); err != nil && !errors.Is(err, errNoCopy) {
 			return err

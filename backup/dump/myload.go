@@ -46,6 +46,7 @@ func (m *mysql) Load(ctx context.Context, dump io.Reader, c backup.Content, into
 		l.Moves = append(l.Moves, myMove{Loaded: m.target(c, i, into), Live: live})
 	}
 	defer m.allowLargeRows(ctx)()
+	defer m.allowFunctions(ctx)()
 	if err := l.read(ctx, dump); err != nil {
 		return l.notes, err
 	}

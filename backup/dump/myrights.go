@@ -79,15 +79,31 @@ func myErrorCode(err error) int {
 // may exceed it when it is restored. If the account may not change the limit, only such
 // rows fail, and the server reports them.
 func (m *mysql) allowLargeRows(ctx context.Context) (reset func()) {
-	const most = "1073741824"
-	before, err := m.sql(ctx, "", "SELECT @@GLOBAL.max_allowed_packet; SET GLOBAL max_allowed_packet = "+most+";")
+	return m.setGlobal(ctx, "max_allowed_packet", "1073741824", "TRUE")
+}
+
+// allowFunctions lets a server with a binary log create the functions that are not declared DETERMINISTIC, and
+// returns a function that resets that. The server that was backed up has allowed them at least once.
+func (m *mysql) allowFunctions(ctx context.Context) (reset func()) {
+	return m.setGlobal(ctx, "log_bin_trust_function_creators", "1", "@@GLOBAL.log_bin")
+}
+
+// setGlobal changes a numeric variable if a condition holds and the account may, and returns a function that resets it.
+// Otherwise the server reports the statements that needed the change.
+func (m *mysql) setGlobal(ctx context.Context, variable, value, condition string) (reset func()) {
+	// The sessions of a claim would wait for a client that has outlived its interruption.
+	m = &mysql{tools: m.tools}
+	before, err := m.sql(ctx, "", fmt.Sprintf("SELECT @@GLOBAL.%[1]s + 0 FROM DUAL WHERE %[3]s AND @@GLOBAL.%[1]s <> %[2]s;", variable, value, condition))
 	if _, invalid := strconv.Atoi(before); err != nil || invalid != nil {
+		return func() {}
+	}
+	if _, err := m.sql(ctx, "", "SET GLOBAL "+variable+" = "+value+";"); err != nil {
 		return func() {}
 	}
 	return func() {
 		ctx, cancel := m.cleanup(ctx)
 		defer cancel()
-		// If this fails, the higher limit lasts until the server restarts, which harms no data.
-		_, _ = m.sql(ctx, "", "SET GLOBAL max_allowed_packet = "+before+";")
+		// If this fails, the value lasts until the server restarts, which harms no data.
+		_, _ = m.sql(ctx, "", "SET GLOBAL "+variable+" = "+before+";")
 	}
 }

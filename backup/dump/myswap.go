@@ -11,7 +11,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 )
 
-// myLockTimeout limits how long a swap waits for the application's open transactions.
+// myLockTimeout limits how long a swap waits for the transactions that closeBlockers leaves open.
 // All other queries on the same tables queue behind the swap while it waits.
 const myLockTimeout = "SET SESSION lock_wait_timeout = CAST(LEAST(60, @@lock_wait_timeout) AS UNSIGNED);\n"
 
@@ -32,6 +32,7 @@ func (m *mysql) swap(ctx context.Context, into string) (string, error) {
 	if err != nil {
 		return "", unfinished(err)
 	}
+	defer m.allowFunctions(ctx)()
 	j, done, err := m.resume(ctx, into)
 	if err != nil {
 		return "", err
@@ -39,12 +40,18 @@ func (m *mysql) swap(ctx context.Context, into string) (string, error) {
 	if done {
 		return m.result(j)
 	}
+	stop := m.closeBlockers(ctx, into, slices.Clone(j.Moves))
 	failure := m.exchange(ctx, into, &j)
+	notes := stop()
 	if failure == nil {
 		if err := m.finish(ctx, into, &j); err != nil {
 			return "", unfinished(err)
 		}
+		j.Report = strings.Join(append([]string{j.Report}, notes...), "; ")
 		return m.result(j)
+	}
+	if len(notes) > 0 {
+		failure = fmt.Errorf("%w; %s", failure, strings.Join(notes, "; "))
 	}
 	// Only the journal shows whether the tables have moved.
 	ctx, cancel := m.cleanup(ctx)

@@ -184,6 +184,8 @@ func keyspace(info string) ([]backup.Table, error) {
 const redisRights = redisEnv + `
 $client INFO || exit
 command -v "$server" >/dev/null 2>&1 && echo server_binary:1
+for tool in cat ln mkdir mv rm sleep sync; do command -v "$tool" >/dev/null 2>&1 || lacks="${lacks:+$lacks, }$tool"; done
+echo "lacks:${lacks:-}"
 [ -z "${SVD_HOST:-}" ] || echo external:1
 echo "replicaof:$($client REPLICAOF 2>&1)"
 `
@@ -204,8 +206,11 @@ func (r *redis) restorable(ctx context.Context, _ backup.Content) error {
 		return fmt.Errorf("%w: Redis Cluster is not supported; use --to file:PATH", ErrCannotRestore)
 	case field(info, "server_binary") == "":
 		return fmt.Errorf("%w: the image has no redis-server or valkey-server in its PATH; use --to file:PATH", ErrCannotRestore)
+	case field(info, "lacks") != "":
+		return fmt.Errorf("%w: the image lacks %s in its PATH; use --to file:PATH", ErrCannotRestore, field(info, "lacks"))
 	case !strings.Contains(field(info, "replicaof"), "wrong number of arguments"):
 		return fmt.Errorf("%w: the REPLICAOF command is disabled; enable it, or use --to file:PATH", ErrCannotRestore)
 	}
-	return nil
+	_, err = r.fitsTwice(ctx, 0)
+	return err
 }

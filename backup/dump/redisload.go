@@ -74,10 +74,16 @@ func (r *redis) Load(ctx context.Context, dump io.Reader, c backup.Content, into
 	return nil, nil
 }
 
+// emptyServer is the memory of a server without keys.
+const emptyServer = 8 << 20
+
+// swapMemory returns the memory limit that a swap needs for data of a size. The relay runs in the same container,
+// and the allocator needs a few percent. With less, the kernel kills the relay or the server.
+func swapMemory(data int64) int64 { return data + data/12 + emptyServer }
+
 // fitsTwice reports whether data that needs the given memory fits alongside the live data. It fails if the data
 // would not even fit alone.
 func (r *redis) fitsTwice(ctx context.Context, need int64) (bool, error) {
-	const emptyServer = 8 << 20
 	m, err := r.memory(ctx)
 	if err != nil {
 		return false, err
@@ -86,13 +92,14 @@ func (r *redis) fitsTwice(ctx context.Context, need int64) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("query the server: %w", err)
 	}
-	var live int64
-	for _, name := range []string{"used_memory", "used_memory_rss"} {
-		n, err := strconv.ParseInt(field(info, name), 10, 64)
-		if err != nil {
-			return false, fmt.Errorf("parse %s: %w", name, err)
-		}
-		live = max(live, n)
+	used, usedErr := strconv.ParseInt(field(info, "used_memory"), 10, 64)
+	resident, residentErr := strconv.ParseInt(field(info, "used_memory_rss"), 10, 64)
+	if err := errors.Join(usedErr, residentErr); err != nil {
+		return false, fmt.Errorf("parse the memory usage: %w", err)
+	}
+	live := max(used, resident)
+	if peak := swapMemory(max(need, used)); peak > m.limit && !m.canSwap {
+		return false, fmt.Errorf("%w: the swap needs %d MiB of memory, but the limit is %d MiB; raise mem_limit", ErrCannotRestore, peak>>20+1, m.limit>>20)
 	}
 	// With swap space, a server may hold more than its limit.
 	if need > max(m.limit, live) {

@@ -283,7 +283,8 @@ func TestMariaDBSwapBehindATransactionChangesNothing(t *testing.T) {
 	sleepers := func() string {
 		return mySQL(s.db, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'")
 	}
-	client(t, s.db, "SET GLOBAL lock_wait_timeout = 2; BEGIN; SELECT * FROM blog.t; DO SLEEP(3600);", s.db.Client, "-uroot")
+	// The swap closes no session of a database that it does not replace.
+	client(t, s.db, "SET GLOBAL lock_wait_timeout = 4; BEGIN; SELECT * FROM blog.t; DO SLEEP(3600);", s.db.Client, "-uroot", "mysql")
 	awaitOutput(t, "1", sleepers)
 	if _, err := s.engine(t).Swap(t.Context(), into, b.content); err == nil || errors.Is(err, dump.ErrSwapUnfinished) {
 		t.Fatalf("Swap returned %v", err)

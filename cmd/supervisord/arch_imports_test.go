@@ -6,7 +6,7 @@ func mayImport() map[string][]string {
 	return map[string][]string{
 		"autoscale":                  nil,
 		"backup":                     {"internal/textfile"},
-		"backup/dump":                {"internal/excerpt", "internal/sqltext", "backup"},
+		"backup/dump":                {"internal/ctxtime", "internal/excerpt", "internal/sqltext", "backup"},
 		"backup/sink":                {"internal/diskspace", "internal/ctxtime", "internal/textfile", "backup"},
 		"lbconfig":                   nil,
 		"lbconfig/nginx":             {"internal/ctxtime", "lbconfig"},

@@ -126,6 +126,25 @@ func TestRedisRestoresWithinItsMemoryLimit(t *testing.T) {
 	}
 }
 
+func TestBackupReportsWhatARedisRestoreWouldLack(t *testing.T) {
+	t.Parallel()
+	c := StartContainer(t, "24m", "redis-server", "--repl-diskless-sync-delay", "0")
+	b := store(t, c, dump.Options{Engine: "redis"})
+	wantObstacle := func(err error, want string) {
+		t.Helper()
+		if !errors.Is(err, dump.ErrCannotRestore) || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
+		}
+	}
+	must(t, dump.CheckRestore(t.Context(), b.engine(c), b.content))
+	c.Must("", "redis-cli", "-r", "145", "EVAL", "for i = 1, 100 do redis.call('RPUSH', 'jobs', string.rep('x', 1000)) end", "0")
+	wantObstacle(dump.CheckRestore(t.Context(), b.engine(c), b.content), "raise mem_limit")
+	wantObstacle(b.load(c), "raise mem_limit")
+	expect(t, "jobs", "14500", c.Must("", "redis-cli", "LLEN", "jobs"))
+	c.Must("", "sh", "-c", `redis-cli FLUSHALL; while file=$(command -v ln) && [ -e "$file" ] && rm "$file"; do hash -r; done`)
+	wantObstacle(dump.CheckRestore(t.Context(), b.engine(c), b.content), "lacks ln")
+}
+
 // pgShop has indexes whose concurrent builds exceed the memory limit. Its materialized view records whether
 // the load may use parallel workers, with which pgvector's index builds exhaust the shared memory.
 const pgShop = `SET maintenance_work_mem = '32MB';

@@ -184,7 +184,7 @@ func Postgres(t testing.TB, settings ...string) *DB {
 	data := filepath.Join(db.Dir, "data")
 	db.Run(filepath.Join(bin, "initdb"), "-D", data, "-U", "boss", "--auth=scram-sha-256", "--pwfile="+secret, "--no-sync", "-E", "UTF8", "--locale=C.UTF-8")
 	port := freePort(t)
-	db.argv = []string{filepath.Join(bin, "postgres"), "-D", data, "-p", port, "-h", "127.0.0.1", "-k", db.Dir, "-c", "fsync=off", "-c", "full_page_writes=off", "-c", "autovacuum=off"}
+	db.argv = []string{filepath.Join(bin, "postgres"), "-D", data, "-p", port, "-h", "127.0.0.1", "-k", db.Dir, "-c", "fsync=off", "-c", "full_page_writes=off"}
 	for _, s := range settings {
 		db.argv = append(db.argv, "-c", s)
 	}
@@ -223,12 +223,18 @@ func (db *DB) wrap(where string, clients ...string) string {
 // administrator.
 func MariaDB(t testing.TB) *DB {
 	t.Helper()
+	return MariaDBWith(t)
+}
+
+// MariaDBWith is MariaDB with more command-line options.
+func MariaDBWith(t testing.TB, options ...string) *DB {
+	t.Helper()
 	skip(t)
 	server := Program(t, "/usr/sbin/mariadbd")
 	installer := Program(t, "/usr/bin/mariadb-install-db")
 	db := newDB(t, "mysql")
 	db.Run("env", "TMPDIR="+db.Dir, installer, "--no-defaults", "--datadir="+filepath.Join(db.Dir, "data"), "--skip-test-db", "--auth-root-authentication-method=normal", "--innodb-log-file-size=8M")
-	db.sql(server, "mariadb", "--innodb-log-file-size=64M")
+	db.sql(server, "mariadb", append([]string{"--innodb-log-file-size=64M"}, options...)...)
 	return db
 }
 
@@ -263,7 +269,7 @@ func (db *DB) sql(server, word string, options ...string) {
 	// A server that starts deletes all temporary tables in its tmpdir, even those of other servers.
 	options = append(options, "--tmpdir="+db.Dir)
 	db.argv = append([]string{server, "--no-defaults", "--datadir=" + filepath.Join(db.Dir, "data"), "--bind-address=127.0.0.1", "--port=" + port, "--socket=" + socket, "--pid-file=" + filepath.Join(db.Dir, "pid"),
-		"--init-file=" + setUp, "--innodb-buffer-pool-size=64M", "--innodb-flush-log-at-trx-commit=0", "--log-bin-trust-function-creators=1", "--event-scheduler=OFF"}, options...)
+		"--init-file=" + setUp, "--innodb-buffer-pool-size=64M", "--innodb-flush-log-at-trx-commit=0"}, options...)
 	dump := map[string]string{"mariadb": "mariadb-dump", "mysql": "mysqldump"}[word]
 	Program(db.t, "/usr/bin/"+word)
 	db.Client = filepath.Join(db.Dir, "bin", word)
@@ -302,7 +308,7 @@ func RedisWith(t testing.TB, options ...string) *DB {
 	}
 	port := freePort(t)
 	db.Address = "127.0.0.1:" + port
-	db.argv = []string{server, "--port", port, "--bind", "127.0.0.1", "--dir", db.Dir, "--requirepass", Password, "--save", "", "--appendonly", "yes"}
+	db.argv = []string{server, "--port", port, "--bind", "127.0.0.1", "--dir", db.Dir, "--requirepass", Password, "--appendonly", "yes"}
 	db.argv = append(db.argv, options...)
 	db.Env = []string{"PATH=" + db.wrap("-p "+port, "redis-cli", "valkey-cli"), "TMPDIR=" + temporary}
 	if password != "" {
