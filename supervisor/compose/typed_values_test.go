@@ -20,7 +20,7 @@ func TestDoubtfulValuesAreWarnings(t *testing.T) {
 		settings + "{backup: {s3: {credentials_file: empty}}}":                      "unusable",
 		settings + "{backup: {age_identity_file: empty}}":                           "unusable",
 		job + "{rehearsal: {max_lock: 0s}}}":                                        "0 means no limit",
-		job + "{rehearsal: {max_duration: 0s}}}":                                    "0 means no limit",
+		job + "{rehearsal: {max_duration: 0s}}}":                                    "0 selects the default of one hour",
 		"services: {web: {image: a, volumes: [data:/data:rwz]}}\nvolumes: {data: }": "unknown option is ignored",
 	} {
 		options := compose.Options{FS: fstest.MapFS{"shop/empty": {}}, CheckKeys: true}

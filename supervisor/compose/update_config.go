@@ -85,8 +85,8 @@ func readDeploy(r *report, p place, v *value, s *state.Service) {
 func readRehearsal(r *report, p place, v *value) *state.RehearsalLimits {
 	var l state.RehearsalLimits
 	rules{closed: true, known: map[string]shape{
-		"max_duration": into(&l.MaxDuration, readTimeLimit),
-		"max_lock":     into(&l.MaxLock, readTimeLimit),
+		"max_duration": into(&l.MaxDuration, readTimeLimit("0 selects the default of one hour")),
+		"max_lock":     into(&l.MaxLock, readTimeLimit("0 means no limit")),
 		"max_growth":   into(&l.MaxGrowth, readSize),
 		"may_drop": func(r *report, p place, v *value) {
 			l.MayDrop = []string{}
@@ -96,10 +96,13 @@ func readRehearsal(r *report, p place, v *value) *state.RehearsalLimits {
 	return &l
 }
 
-func readTimeLimit(r *report, p place, v *value) time.Duration {
-	limit := readDuration(r, p, v)
-	if limit == 0 && !r.isBad(p) {
-		r.warn(p, "0 means no limit, as if the key were absent; for a strict limit, use a short duration such as 100ms")
+// readTimeLimit returns a reader that warns of a limit of 0, with its meaning.
+func readTimeLimit(meaning string) func(*report, place, *value) time.Duration {
+	return func(r *report, p place, v *value) time.Duration {
+		limit := readDuration(r, p, v)
+		if limit == 0 && v.kind != probeKind && !r.isBad(p) {
+			r.warn(p, meaning+", as if the key were absent; for a strict limit, use a short duration such as 100ms")
+		}
+		return limit
 	}
-	return limit
 }
