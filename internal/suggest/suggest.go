@@ -50,7 +50,7 @@ func projectCommands() []string {
 		"exec", "run-once", "cp", "up", "down", "deploy", "rollback", "revisions", "revisions show", "revisions diff",
 		"restart", "stop", "start", "scale", "run-job", "cache purge", "validate",
 		"backup now", "backup list", "backup verify", "backup restore", "backup key", "backup acknowledge", "backup prune",
-		"data move", "data recover", "data switch", "volumes", "volumes forget", "databases",
+		"data move", "data recover", "data switch", "cancel", "volumes", "volumes forget", "databases",
 		"certs", "certs renew", "certs import", "certs rehearse",
 	}
 }

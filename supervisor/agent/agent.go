@@ -86,6 +86,9 @@ type Options struct {
 	// HasFiles reports whether a directory of a container has any files. If it is nil,
 	// emptied storage is not detected.
 	HasFiles func(ctx context.Context, container, dir string) (bool, error)
+	// LacksWAL reports whether the data of a stopped PostgreSQL container ends before known WAL, and then also
+	// the time of its last write. If it is nil, the data is not checked before a start.
+	LacksWAL func(ctx context.Context, container string, known state.KnownWAL) (bool, time.Time, error)
 	// RunHook runs a post_start or pre_stop command or a health check in a container, and returns its exit
 	// code. If it is nil, every hook fails.
 	RunHook func(ctx context.Context, container string, h state.Hook, output io.Writer) (exitCode int, err error)

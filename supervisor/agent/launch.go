@@ -35,6 +35,9 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	if err := a.storageBusy(c, s); err != nil {
 		return err
 	}
+	if err := a.awaitStandbyPosition(ctx, c, i); err != nil {
+		return err
+	}
 	launches := a.launches
 	if s.Project != "" {
 		launches = a.sideLaunches
@@ -50,7 +53,8 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	began := time.Now()
 	container, err := a.create(ctx, c, s, i)
 	engineDown := (migration && errors.Is(err, ErrUnavailable)) || a.engineWasDown(ctx, i, began, err)
-	if errors.Is(err, ErrCutOff) || errors.Is(err, errOwnerNotRunning) || errors.Is(err, errPreviewData) || engineDown {
+	mustWait := errors.Is(err, errOwnerNotRunning) || errors.Is(err, errPreviewData) || errors.Is(err, errRewound)
+	if errors.Is(err, ErrCutOff) || mustWait || engineDown {
 		return err
 	}
 	if err != nil && migration {
@@ -103,6 +107,9 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
 		l.Limits = p.Standby.Limits
+	}
+	if len(c.KnownWALOf(i.Service)) > 0 {
+		l.BeforeStart = func(ctx context.Context, container string) error { return a.holdIfRewound(ctx, i, container) }
 	}
 	if i.Owner != "" {
 		return a.launchSidecar(ctx, l, i.Owner)

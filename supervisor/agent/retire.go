@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -18,24 +19,7 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 	}
 	if op.Container.ID != "" {
 		if op.Container.Running {
-			if err := a.quiet(ctx, op.Container, op.End); err != nil {
-				return err
-			}
-			if err := a.awaitRequests(ctx, c, op); err != nil {
-				return err
-			}
-			if err := a.awaitJobs(ctx, op); err != nil {
-				return err
-			}
-			// The wait may have been long, so recheck: a lost host may be back,
-			// with an nginx that still routes to the instance.
-			if err := a.cutOff(); err != nil {
-				return err
-			}
-			if err := a.stillUnrouted(c, op); err != nil {
-				return err
-			}
-			if err := a.stopAndReport(ctx, c, op); err != nil {
+			if err := a.drainAndStop(ctx, c, op); err != nil {
 				return err
 			}
 		} else if reason := killReason(op.Container); reason != "" && op.Instance.Phase == state.Draining {
@@ -54,6 +38,41 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 		a.prepare.again()
 	}
 	return a.commit(ctx, state.Gone{ID: op.Instance.ID})
+}
+
+// drainAndStop waits for the work of a running container, and stops it.
+func (a *Agent) drainAndStop(ctx context.Context, c state.Cluster, op Op) error {
+	limited, done := a.untilSwap(ctx, op.Instance.ID)
+	defer done()
+	if err := unlessSwapWaits(limited, a.awaitWork(limited, c, op)); err != nil {
+		return err
+	}
+	// The wait may have been long, so recheck: a lost host may be back,
+	// with an nginx that still routes to the instance.
+	if err := cmp.Or(ctx.Err(), a.cutOff(), a.stillUnrouted(c, op)); err != nil {
+		return err
+	}
+	if c.HoldsData(op.Instance) {
+		// Its own files may not be among the data that a rollback replaces.
+		return a.stopAndReport(ctx, c, op)
+	}
+	if limited.Err() == nil {
+		if err := a.stopAndReport(limited, c, op); err == nil || unlessSwapWaits(limited, err) != nil {
+			return err
+		}
+	}
+	return a.stopForSwap(ctx, c, op)
+}
+
+// awaitWork waits for a container's connections, requests and jobs.
+func (a *Agent) awaitWork(ctx context.Context, c state.Cluster, op Op) error {
+	if err := a.quiet(ctx, op.Container, op.End); err != nil {
+		return err
+	}
+	if err := a.awaitRequests(ctx, c, op); err != nil {
+		return err
+	}
+	return a.awaitJobs(ctx, op)
 }
 
 // quiet waits until a container has no connections or the deadline passes.

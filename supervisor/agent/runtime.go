@@ -111,6 +111,8 @@ type Launch struct {
 	// Once is set if the container must not be interrupted, as for a migration. A launch
 	// that fails then leaves the container to the caller, because it may have started.
 	Once bool
+	// BeforeStart is called with the ID of the created container. Its error ends the launch. It may be nil.
+	BeforeStart func(ctx context.Context, container string) error
 }
 
 // Container is one of this cluster's containers as Docker reports it.

@@ -161,7 +161,7 @@ func backendsOf(c state.Cluster, s state.Service) []state.Instance {
 func serversOf(c state.Cluster, s state.Service, now time.Time) (servers []lbconfig.Server, next time.Time) {
 	var all []served
 	for _, i := range backendsOf(c, s) {
-		if i.Phase != state.Ready || !i.Role.Routed() || i.Address == "" {
+		if i.Phase != state.Ready || !i.Role.Routed() || i.Address == "" || c.IdlesUntilSwap(i) {
 			continue
 		}
 		over := s.Ingress.SlowStart

@@ -122,6 +122,9 @@ func (a *Agent) revive(ctx context.Context, c state.Cluster, op Op) error {
 	if err := a.checkStillFilled(ctx, c, op); err != nil {
 		return fmt.Errorf("start %s again: %w", op.Instance.Name, err)
 	}
+	if _, isRewound := a.findRewind(ctx, c, op.Instance, op.Container.ID); isRewound {
+		return fmt.Errorf("start %s again: %w", op.Instance.Name, errRewound)
+	}
 	a.Log.WarnContext(ctx, "restarting an exited instance locally because there is no leader", "instance", op.Instance.Name, "why", op.Why)
 	if op.Container.Running {
 		// A sidecar joins its owner's new network namespace only when it starts.

@@ -97,6 +97,8 @@ type BackupUse struct {
 	// Service is the target service for a backup that the cluster has no record
 	// of.
 	Service string `json:"service,omitempty"`
+	// Again restores the backup even if the same restore has finished within the last 30 minutes.
+	Again bool `json:"again,omitempty"`
 	state.RestoreOptions
 }
 
@@ -269,7 +271,7 @@ func (s *server) useBackup(kind state.TaskKind) func(*http.Request) (any, error)
 			return nil, err
 		}
 		return s.order(r, TaskOrder{Kind: kind, Service: body.Service, Backup: r.PathValue("id"),
-			To: body.To, RestoreOptions: body.RestoreOptions, By: body.By})
+			To: body.To, RestoreOptions: body.RestoreOptions, By: body.By, Again: body.Again})
 	}
 }
 

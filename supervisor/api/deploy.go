@@ -26,6 +26,8 @@ type Deployed struct {
 	Release Release `json:"release"`
 	// Unchanged reports that the requested configuration is already active.
 	Unchanged bool `json:"unchanged,omitempty"`
+	// Repeated reports that Release is the requested rollback, which an earlier request has started.
+	Repeated bool `json:"repeated,omitempty"`
 	// Warnings point out where the compose file may not behave as its author
 	// expects.
 	Warnings []string `json:"warnings,omitempty"`
@@ -69,6 +71,8 @@ type Release struct {
 	// is the revision that it restores.
 	InForce bool   `json:"in_force"`
 	Back    uint64 `json:"back,omitempty"`
+	// Stays maps each service that a rollback has left as it was to the reason.
+	Stays map[string]string `json:"stays,omitempty"`
 	// Images maps service name to image.
 	Images map[string]string `json:"images"`
 	// Services lists the services that the release adds, removes, changes or runs again.
@@ -111,6 +115,7 @@ func (v view) release(r state.Release) Release {
 	out := Release{
 		Revision: r.Revision, At: r.At, By: r.By, Change: r.Change, State: r.State, Why: suggest.In(v.Scope(), r.Why), Ended: r.Ended,
 		Back: r.Back, InForce: r.Revision == v.Spec.Revision, Images: map[string]string{}, Rollback: v.preparedRollback(r.Rollback),
+		Stays: r.Spec.Stays,
 	}
 	if out.InForce {
 		out.Services, out.Progress = releaseServices(v.Cluster), v.releaseProgress()

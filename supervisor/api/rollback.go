@@ -71,6 +71,8 @@ type RollbackPlan struct {
 	// then restore the backups after the rollback.
 	ClientRestores bool     `json:"client_restores,omitempty"`
 	Warnings       []string `json:"warnings,omitempty"`
+	// Repeated reports that the active revision is this rollback. A request then starts nothing.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 // PlanRollback returns what a rollback would restore. An older daemon responds with ErrNotFound.
@@ -90,10 +92,25 @@ func rollbackPlanParams() []param {
 	}
 }
 
-func (s *server) chooseRollback(r *http.Request, c state.Cluster, want Rollback) (p plan.Rollback, err error) {
-	// A project token may roll back, but not restore backups.
+// repeatedRollback returns the active release if that is the requested rollback.
+func repeatedRollback(r *http.Request, c state.Cluster, want Rollback) (state.Release, bool) {
+	active, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
+	completesPartial := len(c.Spec.Stays) > 0 && (want.NoVersionCheck || want.Confirm != nil) && !want.WithData
+	isValid := mayRollBack(r, want) == nil && (want.WithData || want.Data == nil)
+	return active, isValid && !completesPartial && plan.RepeatsRollback(c, want.Revision, want.WithData, want.backups())
+}
+
+// mayRollBack rejects a rollback with data by a project token, which may roll back but not restore backups.
+func mayRollBack(r *http.Request, want Rollback) error {
 	if who := callerOf(r); want.WithData && who.limited() && !who.has(needsAdmin) {
-		return plan.Rollback{}, who.outOfScope(needsClusterToken)
+		return who.outOfScope(needsClusterToken)
+	}
+	return nil
+}
+
+func (s *server) chooseRollback(r *http.Request, c state.Cluster, want Rollback) (p plan.Rollback, err error) {
+	if err := mayRollBack(r, want); err != nil {
+		return p, err
 	}
 	switch {
 	case want.Active != 0 && want.Active != c.Spec.Revision:
@@ -134,6 +151,9 @@ func (s *server) rollbackPlan(r *http.Request) (any, error) {
 	if query := r.URL.Query(); query.Has("backups") {
 		want.Data = &RollbackBackups{Backups: strings.Split(query.Get("backups"), ",")}
 	}
+	if active, isRepeated := repeatedRollback(r, s.current(r), want); isRepeated {
+		return RollbackPlan{Revision: active.Back, Active: active.Revision, Repeated: true}, nil
+	}
 	p, err := s.chooseRollback(r, s.current(r), want)
 	if err != nil {
 		return nil, err
@@ -159,6 +179,10 @@ func (s *server) rollback(r *http.Request) (any, error) {
 		return nil, err
 	}
 	c := s.current(r)
+	if active, isRepeated := repeatedRollback(r, c, body); isRepeated {
+		isDone := active.State == state.ReleaseHealthy
+		return Deployed{Release: s.view(r).release(active), Repeated: true, Unchanged: isDone, LastEvent: c.LastEvent}, nil
+	}
 	p, err := s.chooseRollback(r, c, body)
 	if err != nil {
 		return nil, err
@@ -181,8 +205,12 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	}
 	err = deployer.Reachable(r.Context(), target.Revision)
 	if _, version := errors.AsType[*dbversion.Error](err); err != nil && !(version && body.NoVersionCheck) {
-		return nil, notCommitted(err)
+		var isPossible bool
+		if p, isPossible = p.Without(c, err); !isPossible {
+			return nil, notCommitted(err)
+		}
 	}
+	p.Warnings = append(p.Warnings, dbversion.Warnings(c, p.Target.Spec)...)
 	p.Command.By = body.By
 	p.Command.Confirm = body.Confirm
 	revision, err := s.startRollback(r, c, p, body.Detach)

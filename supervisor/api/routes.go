@@ -235,6 +235,9 @@ func (s *server) dataRoutes() []route {
 		{pattern: "POST /v1/services/{name}/recover", needs: needsAdmin, scope: scopeProject,
 			summary: "Recover a service whose host is lost",
 			request: Relocation{}, response: TaskAnswer{}, answer: s.relocate(state.TaskRecover)},
+		{pattern: "POST /v1/cancel", needs: needsAdmin, scope: scopeProject,
+			summary: "Cancel a restore, a move or a rollback with data",
+			request: Cancel{}, response: Canceled{}, answer: s.cancel},
 		// The list reveals paths on the hosts.
 		{pattern: "GET /v1/volumes", needs: needsRead, scope: scopeList, projectToken: needsRead,
 			summary:  "List the storage that services use or have used",

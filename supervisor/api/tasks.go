@@ -24,6 +24,9 @@ type TaskAnswer struct {
 	// Restored lists the services whose data a successful restore has replaced. The restore
 	// is complete for their clients only once they are ready again.
 	Restored []string `json:"restored,omitempty"`
+	// Repeated is set if a request has started nothing, because Task is the same restore. That task is running
+	// or has just finished.
+	Repeated bool `json:"repeated,omitempty"`
 }
 
 func (s *server) order(r *http.Request, o TaskOrder) (any, error) {
@@ -35,11 +38,16 @@ func (s *server) order(r *http.Request, o TaskOrder) (any, error) {
 		o.By = "an operator"
 	}
 	s.Log.InfoContext(r.Context(), "task requested", "kind", o.Kind, "service", o.Service, "backup", o.Backup, "to", o.To, "by", o.By)
+	before, _ := s.backend.Current()
 	t, err := s.beginInTurn(r, o)
 	if err != nil {
 		return nil, notCommitted(err)
 	}
-	return TaskAnswer{Task: t}, nil
+	if done, isDone := before.TaskResultOf(t.ID); isDone {
+		return TaskAnswer{Task: t, Ended: true, Result: &done, Repeated: true}, nil
+	}
+	running, isRunning := before.Tasks.Get(t.Service)
+	return TaskAnswer{Task: t, Repeated: isRunning && running.ID == t.ID}, nil
 }
 
 // taskAnswer returns the status of a task, or false if the task is unknown or

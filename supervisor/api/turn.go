@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/busy"
@@ -17,8 +16,6 @@ const (
 	// turnLimit is how long a request waits for its turn, and turnInterval is the pause between attempts.
 	turnLimit    = time.Hour
 	turnInterval = time.Second
-	// earlierClientLimit replaces turnLimit for earlier versions of Client, which give up after responseHeaderTimeout.
-	earlierClientLimit = 9 * time.Second
 )
 
 // WithoutWaiting returns a client whose backups, restores, moves and switches do not wait for other
@@ -41,8 +38,10 @@ func postInTurn[T TaskAnswer | Standby](ctx context.Context, c *Client, path str
 	return postWithoutTimeout[T](ctx, &copied, path, body)
 }
 
-// beginInTurn starts a task once no other kind of operation blocks it.
+// beginInTurn starts a task once no other kind of operation blocks it. A migration may outlast any client's
+// timeout, so the task waits for that instead of the request.
 func (s *server) beginInTurn(r *http.Request, o TaskOrder) (state.Task, error) {
+	o.AfterMigration = turnLimitOf(r) > 0
 	hasTask := func() bool {
 		c := s.current(r)
 		source, _ := c.FindBackup(o.Backup)
@@ -75,11 +74,8 @@ func inTurn(r *http.Request, isDuplicate func() bool, start func() error) error 
 }
 
 func turnLimitOf(r *http.Request) time.Duration {
-	switch wait := r.Header.Get(waitHeader); {
-	case wait == "false":
+	if r.Header.Get(waitHeader) == "false" {
 		return 0
-	case wait == "" && strings.HasPrefix(r.UserAgent(), "Go-http-client/"):
-		return earlierClientLimit
 	}
 	return turnLimit
 }

@@ -18,7 +18,7 @@ func TestDaemonWaitsForTheTurnOfARequest(t *testing.T) {
 	}{
 		"a script":          {blocked: time.Minute, want: time.Minute, started: true},
 		"this client":       {agent: goClient, wait: "true", blocked: time.Minute, want: time.Minute, started: true},
-		"an earlier client": {agent: goClient, blocked: time.Minute, want: earlierClientLimit},
+		"an earlier client": {agent: goClient, blocked: time.Minute, want: time.Minute, started: true},
 		"the command line":  {agent: goClient, wait: "false", blocked: time.Minute},
 		"a duplicate":       {duplicate: true, blocked: time.Minute},
 		"a stuck operation": {blocked: 2 * turnLimit, want: turnLimit},

@@ -218,6 +218,11 @@ func (e *Engine) start(ctx, late context.Context, l agent.Launch, c creation, id
 	if err := e.checkData(late, l, id); err != nil {
 		return agent.Container{}, err
 	}
+	if l.BeforeStart != nil {
+		if err := l.BeforeStart(ctx, id); err != nil {
+			return agent.Container{}, err
+		}
+	}
 	for _, n := range c.more {
 		if err := e.connect(late, id, n.Network, instanceEndpoint(l, n)); err != nil {
 			return agent.Container{}, fmt.Errorf("connect to network %s: %w", n.Network, err)

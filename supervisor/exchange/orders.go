@@ -58,6 +58,9 @@ type TaskOrder struct {
 	By string
 	// Before is the revision for which a backup is taken.
 	Before uint64
+	// Again restores a backup even if it has just been restored. AfterMigration accepts a backup or a restore
+	// during a migration, and lets the task wait.
+	Again, AfterMigration bool
 }
 
 // DataOrder requests a service's data for a task that moves it to the

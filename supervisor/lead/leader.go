@@ -385,8 +385,8 @@ func (l *Leader) commit(ctx context.Context, steps []plan.Step) bool {
 // blocks the leader's loop.
 const rollbackCheckTimeout = 10 * time.Second
 
-// checkRollback replaces a rollback with a pause if the previous revision cannot be
-// restored, so that the remaining instances keep serving.
+// checkRollback leaves the services that cannot go back out of a rollback. If that is impossible, it replaces the
+// rollback with a pause, so that the remaining instances keep serving.
 func (l *Leader) checkRollback(ctx context.Context, s plan.Step) state.Command {
 	project, back, ok := s.RollBack()
 	// An operator's rollback with data was checked when it was requested.
@@ -405,11 +405,15 @@ func (l *Leader) checkRollback(ctx context.Context, s plan.Step) state.Command {
 	if err == nil {
 		return s.Command
 	}
-	pause := state.PauseRollout{Revision: back.Revision, Why: fmt.Sprintf("%s; %v", back.Why, err)}
-	if project != "" {
-		return state.InProject{Project: project, Command: pause}
+	var instead state.Command = state.PauseRollout{Revision: back.Revision, Why: fmt.Sprintf("%s; %v", back.Why, err)}
+	if partial, ok := errors.AsType[*state.PartialRollbackError](err); ok && partial.ChangesOthers {
+		back.Stays = partial.Stays
+		instead = back
 	}
-	return pause
+	if project != "" {
+		return state.InProject{Project: project, Command: instead}
+	}
+	return instead
 }
 
 func (l *Leader) keep(r plan.Result) {

@@ -121,7 +121,7 @@ const holdFor = time.Minute
 // ready returns a service's ready instances on a host.
 func ready(c state.Cluster, service, host string) (all []state.Instance) {
 	for i := range c.Replicas(service) {
-		if i.Host == host && i.Phase == state.Ready {
+		if i.Host == host && i.Phase == state.Ready && !c.IdlesUntilSwap(i) {
 			all = append(all, i)
 		}
 	}

@@ -15,8 +15,8 @@ const unstartableAfter = 3
 const releasePaused = "the release is paused"
 
 // maintain keeps a service running while its update is held. No instance is replaced for its
-// definition, unless it goesBack. Missing instances come from the last good revision, and a
-// scale-in removes the instances of other revisions first.
+// definition. Missing instances come from the last good revision, and a scale-in removes
+// the instances of other revisions first.
 func (r *round) maintain(s state.Service, scale state.Scale) {
 	if why := r.waits[s.Name]; why != "" {
 		defer r.pend(s.Name, why)

@@ -14,7 +14,15 @@ import (
 // outdated instances are replaced start-first.
 func (r *round) grow(s state.Service, desired int) {
 	if r.count(s).active == 0 && desired > 0 {
-		if why := cmp.Or(adoptionUndecided(r.Cluster, s), awaitsStart(r.Cluster, s), r.awaitsWakeOrder(s)); why != "" {
+		why := cmp.Or(adoptionUndecided(r.Cluster, s), awaitsStart(r.Cluster, s), r.awaitsWakeOrder(s), awaitsRestoredStorage(r.Cluster, s))
+		if why != "" {
+			r.Pending[s.Name] = why
+			return
+		}
+	}
+	if r.Cluster.Rollout.Back && newKeepsFailing(r.Cluster, s) {
+		// A rollback waits for a dependency only once an instance has failed without it.
+		if why := awaitsStart(r.Cluster, s); why != "" {
 			r.Pending[s.Name] = why
 			return
 		}

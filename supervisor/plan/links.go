@@ -236,7 +236,7 @@ func whereabouts(c state.Cluster, s state.Service) places {
 	var healthy []state.Instance
 	for i := range c.Replicas(s.Name) {
 		at.on[i.Host] = true
-		if i.Phase != state.Ready {
+		if i.Phase != state.Ready || c.IdlesUntilSwap(i) {
 			continue
 		}
 		at.ready[i.Host] = true

@@ -34,7 +34,7 @@ const (
 	FactVerdicts  Fact = "verdicts"
 	FactPending   Fact = "pending"
 	// FactDoubts is the set of services whose rollout is held because clients may be
-	// getting worse responses, and the set of those that a paused release has broken.
+	// getting worse responses.
 	FactDoubts Fact = "doubts"
 	// FactStages is the stage of each service that a release or restart is updating.
 	FactStages Fact = "stages"
@@ -99,9 +99,6 @@ func judgingPasses() []Pass {
 			run:      (*round).rollout,
 			holds:    (*round).rollsBackSideProject,
 		}, {
-			Name: "paused release", Reads: []Fact{FactTraffic}, Writes: []Fact{FactDoubts},
-			run: (*round).judgePaused,
-		}, {
 			Name: "canary verdict", Reads: []Fact{FactTrials, FactTraffic, FactHosts}, Writes: []Fact{FactVerdicts},
 			Commands: []state.Command{state.EndCanary{}, state.Drain{}},
 			run:      onDraft(judgeCanary),
@@ -119,9 +116,9 @@ func judgingPasses() []Pass {
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.SkipReleaseBackup{}},
 			run:      onDraft(backUpBeforeRelease),
 		}, {
-			Name: "release restores", Writes: []Fact{FactPending},
+			Name: "release restores", Reads: []Fact{FactRoom}, Writes: []Fact{FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.Drain{}, state.CommitSwap{}},
-			run:      onDraft(restoreForRollback),
+			run:      (*round).restoreForRollback,
 		}, {
 			Name: "stages", Reads: []Fact{FactRoom, FactDoubts}, Writes: []Fact{FactStages},
 			Commands: []state.Command{state.AdvanceStage{}},

@@ -148,8 +148,6 @@ func (r *round) count(s state.Service) count {
 func (r *round) unwanted(s state.Service, i state.Instance) string {
 	mayStay := settled(i) || i.Revision == s.Hash
 	switch {
-	case r.goesBack(s, i):
-		return "its release has failed and cannot be rolled back entirely"
 	case r.held(s) && (mayStay || (i.Phase == state.Starting && worksOnData(r.Cluster, i))):
 		// The update may not replace the instance, but the reasons below still apply.
 	case i.Revision == state.RevisionAdopted && openJobOf(r.Cluster, s) != "":
@@ -236,7 +234,7 @@ func (r *round) retireOutdated(s state.Service) {
 			continue
 		}
 		needsReplacement := settled(i) && !s.Stateful
-		if needsReplacement || standsIn(r.Cluster, s, i) {
+		if needsReplacement || standsIn(r.Cluster, s, i) || r.Cluster.ServesUntilSwap(i) {
 			continue
 		}
 		unfit, displaces := r.replaceable(s, i)
@@ -312,8 +310,11 @@ func worksOnData(c state.Cluster, i state.Instance) bool {
 // they would be restarted moments later, which an overloaded host cannot
 // afford.
 func (r *round) shrink(s state.Service, want int) {
-	// waiting holds the IDs of the ready instances that leave after their dependents.
+	// waiting holds the IDs of the ready instances that leave after their dependents, or for a swap.
 	var waiting []string
+	for _, i := range servingUntilSwap(r.Cluster, s.Name) {
+		waiting = append(waiting, i.ID)
+	}
 	for {
 		n := r.count(s)
 		n.active, n.ready = n.active-len(waiting), n.ready-len(waiting)

@@ -95,7 +95,7 @@ func (r *round) reinstate(s state.Service, want int) {
 		why = releasePaused
 	}
 	// If the reserves may be unable to use a dependency, they replace only the instances that fail.
-	keepsNew := r.Cluster.Rollout.Paused && changesDataOf(r.Cluster, s) && !r.broken[s.Name]
+	keepsNew := r.Cluster.Rollout.Paused && changesLoginFor(r.Cluster, s)
 	for i := range r.Cluster.Replicas(s.Name) {
 		stays := i.Revision == s.Hash || (keepsNew && i.Unhealthy == "" && i.Avoided == "")
 		if i.Phase == state.Ready && stays {
@@ -109,11 +109,13 @@ func (r *round) reinstate(s state.Service, want int) {
 	}
 }
 
-// changesDataOf reports whether the release replaces a stateful dependency of a service. The service's
-// old instances may be unable to use it, as after a change of its password.
-func changesDataOf(c state.Cluster, s state.Service) bool {
+// changesLoginFor reports whether the release changes the credentials of a service's stateful dependency, which
+// the service's old instances then lack.
+func changesLoginFor(c state.Cluster, s state.Service) bool {
+	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
 	return slices.ContainsFunc(dependencies(c.Spec, s.Name), func(name string) bool {
-		return c.Spec.Services[name].Stateful && c.Rollout.Of(name)
+		_, existed := good.Spec.Services[name]
+		return existed && c.Spec.Services[name].Stateful && state.ChangesLogin(good.Spec, c.Spec, name)
 	})
 }
 

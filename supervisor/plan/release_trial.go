@@ -61,11 +61,15 @@ func (r *round) judgeRelease() bool {
 			if why == "" {
 				continue
 			}
-			if s := t.suspects[0]; s.Stateful {
+			switch s := t.suspects[0]; {
+			case s.Stateful && r.doubts[name] != "":
+				// The site's own new instances are in doubt too, and they can go back.
+				continue
+			case s.Stateful:
 				// The new version may be upgrading its data, which the old one could not read.
 				why += "; " + s.Name + " is stateful, so it is not rolled back automatically"
 				r.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
-			} else {
+			default:
 				rollBackOrPause(r.draft, s, why)
 			}
 			return true

@@ -43,8 +43,8 @@ type visited struct {
 	seconds map[string][]plan.Second
 	byRoute routeTraffic
 	excess  map[string]float64
-	// rejectsRollbacks turns each rollback into a pause, as the leader does if a check fails.
-	rejectsRollbacks bool
+	// staying is a service that fails the leader's check before each rollback, or "".
+	staying string
 }
 
 // visit returns a world in which the services are healthy.
@@ -131,8 +131,13 @@ func (v *visited) step() {
 		Avoided: v.avoided, Traffic: v.admitted, FailingRoutes: v.byRoute.findings, Excess: v.excess,
 	})
 	for _, s := range r.Steps {
-		if back, ok := s.Command.(state.RollBack); ok && v.rejectsRollbacks {
-			v.must(state.PauseRollout{Revision: back.Revision, Why: back.Why})
+		if back, ok := s.Command.(state.RollBack); ok && v.staying != "" {
+			back.Stays = map[string]string{v.staying: "it would lose its keys"}
+			if to, _ := v.Releases.Get(state.ReleaseKey(back.To)); v.MayStay(to.Spec, v.staying) {
+				v.must(back)
+			} else {
+				v.must(state.PauseRollout{Revision: back.Revision, Why: back.Why})
+			}
 			break
 		}
 		v.must(s.Command)

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,6 +37,24 @@ func ChooseRollback(c state.Cluster, revision uint64, withData bool, now time.Ti
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the data lacks the migration of revision %d, so its jobs run as in a deploy", p.Target.Revision))
 	}
 	return p, nil
+}
+
+// Without returns the rollback without the services that cannot go back, and false if the obstacle rules it out.
+func (p Rollback) Without(c state.Cluster, obstacle error) (Rollback, bool) {
+	partial, ok := errors.AsType[*state.PartialRollbackError](obstacle)
+	if !ok || (!partial.ChangesOthers && len(p.Backups) == 0) {
+		return p, false
+	}
+	for _, name := range slices.Sorted(maps.Keys(partial.Stays)) {
+		// Restored files need the server that has written them.
+		if slices.ContainsFunc(p.Backups, func(b state.BackupRecord) bool { return b.Service == name && state.IsStorageEngine(b.Engine) }) {
+			return p, false
+		}
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%s is not rolled back: %s", name, partial.Stays[name]))
+	}
+	p.Command.Stays = partial.Stays
+	p.Target.Spec = c.WithStaying(p.Target.Spec, partial.Stays)
+	return p, true
 }
 
 func rollbackOfCode(c state.Cluster, revision uint64) (p Rollback, err error) {

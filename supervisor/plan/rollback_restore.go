@@ -9,31 +9,32 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// A rollback with data replaces the instances before its swaps, so that the site stays up and the replaced
-// code never writes to the restored data. If the earlier code cannot start on the damaged data, the
-// replaced code is stopped without a successor, and the restore ends the outage.
+// The replaced code must never write to the restored data, so it stops before the swaps: first the services that
+// answer no requests, and then all others together, once their successors are ready. If the earlier code cannot
+// start on the damaged data, the replaced code is stopped without a successor, and the restore ends the outage.
 
 // restorePatience is how long a service's rollback may go without advancing, in addition to its
 // timeouts, before its outdated instances are stopped for the restore.
 const restorePatience = 2 * time.Minute
 
 // restoreForRollback starts the next restore that the rollout waits for.
-func restoreForRollback(d *draft) {
-	ro := d.Cluster.Rollout
+func (r *round) restoreForRollback() {
+	ro := r.Cluster.Rollout
 	if !ro.Active() || len(ro.Restores) == 0 {
 		return
 	}
 	next := ro.Restores[0]
-	if why := beginRestore(d, next); why != "" {
-		d.pend(next.Service, fmt.Sprintf("the restore of %s is waiting: %s", next.Backup, why))
+	if why := r.beginRestore(next); why != "" {
+		r.pend(next.Service, fmt.Sprintf("the restore of %s is waiting: %s", next.Backup, why))
 	} else {
-		d.pend(next.Service, "its data is being restored from "+next.Backup)
+		r.pend(next.Service, "its data is being restored from "+next.Backup)
 	}
 }
 
 // beginRestore commits the swap of a loaded copy, or starts a restore if no copy could be loaded
 // ahead. It returns the obstacle, if there is one.
-func beginRestore(d *draft, next state.Restore) (obstacle string) {
+func (r *round) beginRestore(next state.Restore) (obstacle string) {
+	d := r.draft
 	task, _ := d.Cluster.Tasks.Get(next.Service)
 	started := task.Kind == state.TaskRestore && task.Backup == next.Backup && task.To == ""
 	if started && (!task.ForRollback || task.Committed) {
@@ -53,8 +54,7 @@ func beginRestore(d *draft, next state.Restore) (obstacle string) {
 		return why
 	}
 	if outdated := outdatedWriters(d.Cluster); len(outdated) > 0 {
-		stopForRestore(d, outdated)
-		return outdated[0].Name + " still runs a replaced revision"
+		return r.stopForRestore(outdated)
 	}
 	if err := d.try(cmd, "a rollback"); err != nil {
 		return err.Error()
@@ -99,19 +99,81 @@ func outdatedWriters(c state.Cluster) (all []state.Instance) {
 	return all
 }
 
-// stopForRestore drains the outdated instances that the rollback will not replace before the restore.
+// stopForRestore drains the outdated instances whose turn has come, and returns what the restore waits for.
 // Databases and runs of jobs are never interrupted.
-func stopForRestore(d *draft, outdated []state.Instance) {
-	isDefined := func(i state.Instance) bool { _, defined := d.Cluster.Spec.Services[i.Service]; return defined }
+func (r *round) stopForRestore(outdated []state.Instance) string {
+	const why = "it must not write to the data that the rollback restores"
+	c := r.Cluster
+	isDefined := func(i state.Instance) bool { _, defined := c.Spec.Services[i.Service]; return defined }
+	var first, last []state.Instance
 	for _, i := range outdated {
-		s := d.Cluster.Spec.Services[i.Service]
+		s := c.Spec.Services[i.Service]
+		owner, _ := c.Instances.Get(i.Owner)
+		if c.ServesUntilSwap(i) {
+			last = append(last, i)
+			continue
+		}
+		if isDefined(i) && !c.ServesUntilSwap(owner) {
+			first = append(first, i)
+		}
+		isWorker := c.AwaitsSwap() && i.Owner == "" && !s.Stateful && !c.Spec.AnswersRequests(i.Service)
 		switch {
-		case !i.Active() && i.Phase != state.Parked, i.Role == state.RoleJob:
-		case s.Database != nil || s.Backup.OfDatabase(), i.Phase == state.Starting && worksOnData(d.Cluster, i):
-		case isDefined(i) && rollbackIsStuck(d, s), !slices.ContainsFunc(outdated, isDefined):
-			d.do(state.Drain{ID: i.ID, Why: "it must not write to the data that the rollback restores"}, "data is restored")
+		case !i.Active() && i.Phase != state.Parked, i.Role == state.RoleJob, c.ServesUntilSwap(owner):
+		case s.Database != nil || s.Backup.OfDatabase(), i.Phase == state.Starting && worksOnData(c, i):
+		case isDefined(i) && (isWorker || rollbackIsStuck(r.draft, s)), !slices.ContainsFunc(outdated, isDefined):
+			r.do(state.Drain{ID: i.ID, Why: why}, "data is restored")
 		}
 	}
+	if len(first) > 0 {
+		return first[0].Name + " still runs a replaced revision"
+	}
+	for _, i := range last {
+		if r.successorsAreComing(c.Spec.Services[i.Service]) {
+			return "the earlier code of " + i.Service + " is starting"
+		}
+	}
+	for _, i := range last {
+		r.do(state.Drain{ID: i.ID, Why: why}, "data is restored")
+	}
+	return outdated[0].Name + " still runs a replaced revision"
+}
+
+// successorsAreComing reports whether more instances of the earlier code will be ready while the replaced code serves.
+func (r *round) successorsAreComing(s state.Service) bool {
+	if s.Stateful || s.Update.StopFirst || r.hasStatefulSidecar(s) || rollbackIsStuck(r.draft, s) {
+		return false
+	}
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	missing := scale.Wanted()
+	for i := range r.Cluster.Replicas(s.Name) {
+		if i.Active() && i.Revision == s.Hash {
+			if missing--; i.Phase != state.Ready {
+				return true
+			}
+		}
+	}
+	host, _ := r.choose(s)
+	return missing > 0 && (host != "" || r.roomComing(s) != "")
+}
+
+// servingUntilSwap returns the instances of a service that keep their clients until a rollback's swap.
+func servingUntilSwap(c state.Cluster, service string) []state.Instance {
+	if !c.AwaitsSwap() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Collect(c.Replicas(service)), func(i state.Instance) bool { return !c.ServesUntilSwap(i) })
+}
+
+// awaitsRestoredStorage returns why a service does not start on storage that a committed swap is about to replace, or "".
+func awaitsRestoredStorage(c state.Cluster, s state.Service) string {
+	for _, next := range c.Rollout.Restores {
+		t, _ := c.Tasks.Get(next.Service)
+		t.Storage = c.Spec.BackedUpStorage(next.Service)
+		if t.Committed && c.Spec.BackupOf(next.Service).SwapsStorage() && c.StoppedBy(t, s.Name) {
+			return "its data is being restored from " + t.Backup
+		}
+	}
+	return ""
 }
 
 // rollbackIsStuck reports whether the rollback's instances of a service, or of a dependency that it

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/statetest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -130,7 +131,7 @@ func outdatedWeb(s *scene) { s.Web1.Revision = "2" }
 
 func TestRollbackRestoresOnlyOnceNoReplacedCodeCanWrite(t *testing.T) {
 	expect := statetest.Rules(t, statetest.With(afterDeploy, restoreIsDue), func(s *scene) string {
-		return beginRestore(s.round().draft, s.Rollout.Restores[0])
+		return s.round().beginRestore(s.Rollout.Restores[0])
 	})
 	running := func(s *scene) {
 		s.StartTask(state.TaskRestore, "a")
@@ -151,8 +152,10 @@ func TestRollbackRestoresOnlyOnceNoReplacedCodeCanWrite(t *testing.T) {
 }
 
 func TestRollbackStopsReplacedCodeOnlyIfItIsStuck(t *testing.T) {
-	expect := statetest.Rules(t, statetest.With(afterDeploy, restoreIsDue, outdatedWeb), stepsOf(func(r *round, _ state.Service) {
-		stopForRestore(r.draft, outdatedWriters(r.Cluster))
+	// An unhealthy site has no clients to keep until the swap.
+	unhealthySite := func(s *scene) { s.Web.Ingress, s.Web1.Unhealthy = &lbconfig.Ingress{}, "status 500" }
+	expect := statetest.Rules(t, statetest.With(afterDeploy, restoreIsDue, outdatedWeb, unhealthySite), stepsOf(func(r *round, _ state.Service) {
+		r.stopForRestore(outdatedWriters(r.Cluster))
 	}))
 	stuck := func(s *scene) { s.Rollout.Began = s.Ago(time.Hour) }
 	starting := func(s *scene) { s.Web1.Phase = state.Starting }
@@ -164,6 +167,7 @@ func TestRollbackStopsReplacedCodeOnlyIfItIsStuck(t *testing.T) {
 		s.Rollout.Failed = map[string]int{"db": 1}
 	}
 	expect("it advances", "")
+	expect("a worker", "Drain", func(s *scene) { s.Web.Ingress = nil })
 	expect("it is stuck", "Drain", stuck)
 	expect("parked", "Drain", stuck, func(s *scene) {
 		s.Web1.Phase = state.Parked

@@ -227,6 +227,11 @@ func (r *round) surge(s state.Service, outdated int) int {
 // concurrently. It is one while most instances are unhealthy for an unknown
 // reason.
 func (r *round) parallelism(s state.Service) int {
+	if r.Cluster.AwaitsSwap() && r.Cluster.Rollout.Of(s.Name) {
+		// The replaced instances all stop at the same moment.
+		scale, _ := r.Cluster.Scales.Get(s.Name)
+		return max(1, scale.Wanted())
+	}
 	if r.panics[s.Name] {
 		return 1
 	}
@@ -236,7 +241,7 @@ func (r *round) parallelism(s state.Service) int {
 // inUpdateDelay reports whether the delay between two replacements is still running. A
 // doubt about the release extends the delay.
 func (r *round) inUpdateDelay(s state.Service) bool {
-	if r.held(s) {
+	if r.held(s) || r.Cluster.AwaitsSwap() {
 		return false
 	}
 	if r.doubts[s.Name] != "" {
@@ -275,7 +280,7 @@ func (r *round) stopFirst(s state.Service, want int) {
 			continue
 		}
 		missing--
-		if r.unwanted(s, i) == "" || r.outlastsDependents(i) {
+		if r.unwanted(s, i) == "" || r.outlastsDependents(i) || r.Cluster.ServesUntilSwap(i) {
 			continue
 		}
 		why, displaces := r.replaceable(s, i)

@@ -105,7 +105,7 @@ func (r *round) expendable(services []state.Service, host string) (all []state.I
 	for _, s := range services {
 		var here []state.Instance
 		for i := range r.Cluster.Replicas(s.Name) {
-			stays := i.IsAdopted() || s.Stateful || r.mustFinishStarting(i)
+			stays := i.IsAdopted() || s.Stateful || r.mustFinishStarting(i) || r.Cluster.ServesUntilSwap(i)
 			if i.Host == host && i.Phase == state.Ready && superseded(s, i) && !stays {
 				here = append(here, i)
 			}

@@ -147,8 +147,6 @@ type round struct {
 	fits map[[2]string]bool
 	// doubts maps each service whose rollout is held to the suspected regression.
 	doubts map[string]string
-	// broken is the set of stateless services that a paused release has made worse for clients.
-	broken map[string]bool
 	// keep holds the result of handovers.
 	keep map[string]int
 	// stages maps each service that is being updated to its stage, and waits maps it to what
@@ -181,7 +179,7 @@ func newRound(v View) *round {
 	}
 	return &round{
 		draft: d, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},
-		rebalancing: map[string]string{}, broken: map[string]bool{},
+		rebalancing:   map[string]string{},
 		sidecarMemory: map[string]int64{}, keep: map[string]int{}, reclaiming: map[string]int{},
 		doubts: map[string]string{}, stages: map[string]state.Stage{}, waits: map[string]string{},
 		makingRoom: map[string]bool{}, followed: map[string]string{}, blocked: map[string]state.Service{},

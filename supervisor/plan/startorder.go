@@ -17,7 +17,7 @@ const maxUndeclaredWait = 5 * time.Minute
 // if it need not wait.
 //
 // A dependency that is replaced start-first stays available, so it delays neither jobs,
-// restarts nor a rollback.
+// restarts nor a rollback. A rollback of stateless code waits only for a dependency whose credentials change.
 func (r *round) awaitsDependencies(s state.Service) string {
 	ro := r.Cluster.Rollout
 	active := r.count(s).active
@@ -37,7 +37,7 @@ func (r *round) awaitsDependencies(s state.Service) string {
 		// The update of a database would cut a job's connection, even if it starts first.
 		startsFirst := !d.Stateful && !d.Update.StopFirst
 		seamless := startsFirst && (!s.Once() || d.Database == nil)
-		if (urgent && seamless) || (undoes && r.waits[name] != "") {
+		if (urgent && seamless) || (undoes && r.waits[name] != "") || goesBackFirst(r.Cluster, s, name) {
 			continue
 		}
 		if r.updating(d) {
@@ -45,6 +45,16 @@ func (r *round) awaitsDependencies(s state.Service) string {
 		}
 	}
 	return ""
+}
+
+// goesBackFirst reports whether a rollback replaces a service regardless of a dependency, whose own way back
+// may be slow, or may need the memory that the service frees.
+func goesBackFirst(c state.Cluster, s state.Service, dependency string) bool {
+	if !c.Rollout.Back || s.Stateful || s.Once() {
+		return false
+	}
+	replaced, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision - 1))
+	return !state.ChangesLogin(replaced.Spec, c.Spec, dependency)
 }
 
 // awaitsAdoptionOrder returns why the first new instance of a service must wait while adopted

@@ -31,7 +31,7 @@ func (r *round) awaitsDependents(service string, since time.Time) bool {
 		_, defined := r.Cluster.Spec.Services[i.Service]
 		activeUnwanted := i.Active() && (!defined || notWanted(r.Cluster, i.Service) != "")
 		parkedUnwanted := i.Phase == state.Parked && (!defined || stopped(r.Cluster, i.Service) != "")
-		leaving := i.Phase == state.Draining || activeUnwanted || parkedUnwanted
+		leaving := i.Phase == state.Draining || activeUnwanted || parkedUnwanted || r.Cluster.ServesUntilSwap(i)
 		if leaving && !r.Cluster.OnLostHost(i) && depends.On(r.Cluster, i, service) {
 			r.wake(until)
 			return true

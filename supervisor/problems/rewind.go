@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -21,7 +22,7 @@ func (v View) rewinds() (all []Problem) {
 		p := Problem{
 			Key: DataRewound, Severity: state.SeverityError, Subject: about.Service.Subject(name), Since: scale.Rewind.Since,
 			Summary: fmt.Sprintf("the data of %s on %s has gone back in time, probably to a snapshot", name, scale.Rewind.Host),
-			Hint:    "to continue with the older data, run supervisord data accept " + name,
+			Hint:    fmt.Sprintf("to continue with the older data, %s, run supervisord data accept %s", olderDataLacks(scale.Rewind), name),
 		}
 		if scale.Rewind.Held {
 			p.Summary += ", so " + name + " is kept from running"
@@ -45,22 +46,41 @@ func (v View) waysToNewerData(scale state.Scale) (ways []string) {
 		return []string{"to find a newer backup, run supervisord backup list " + name}
 	}
 	if p, _ := c.Pairs.Get(name); p.Standby.Stage == state.StandbyBuilt {
-		ways = append(ways, fmt.Sprintf("to use the standby's data on %s, run supervisord data switch %s --force", p.Standby.Host, name))
+		ways = append(ways, fmt.Sprintf("to use the standby's data on %s, which lacks %s, run supervisord data switch %s --force",
+			p.Standby.Host, writesOf(p.Standby.Lag+scale.Rewind.Served), name))
 	}
 	if a, _ := c.Archives.Get(name); len(a.Chains) > 0 {
-		ways = append(ways, fmt.Sprintf("to use the WAL archive, run supervisord backup restore %s --at %s", name, v.archiveEnd(name)))
+		at, last := v.archiveEnd(name)
+		ways = append(ways, fmt.Sprintf("to use the WAL archive, which lacks %s, run supervisord backup restore %s --at %s",
+			writesOf(scale.Rewind.Since.Sub(last)), name, at))
 	}
 	return ways
 }
 
+// olderDataLacks describes the writes that accepting a rewind gives up.
+func olderDataLacks(r state.Rewind) string {
+	if r.DataTime.IsZero() {
+		return "which lacks all writes since it was copied"
+	}
+	return "which lacks " + writesOf(r.Since.Sub(r.DataTime))
+}
+
+// writesOf describes the writes of a period, which is rounded up.
+func writesOf(period time.Duration) string {
+	return "up to " + state.Brief(max(0, period).Truncate(time.Second)+time.Second) + " of writes"
+}
+
 // archiveEnd returns the argument of --at that restores the newest WAL, even if the state has gone back too.
-func (v View) archiveEnd(service string) string {
+// It also returns the time of the last transaction in that WAL.
+func (v View) archiveEnd(service string) (at string, last time.Time) {
 	l, _ := v.Cluster.Ledgers.Get(service)
 	for _, f := range l.Unknown {
 		if f.Chain != "" && !f.At.IsZero() {
 			// A replay needs a transaction after its target.
-			return f.At.Add(-time.Nanosecond).UTC().Format(time.RFC3339)
+			return f.At.Add(-time.Nanosecond).UTC().Format(time.RFC3339), f.At
 		}
 	}
-	return "latest"
+	a, _ := v.Cluster.Archives.Get(service)
+	newest := a.Chains[len(a.Chains)-1]
+	return "latest", cmp.Or(newest.Head().Until, newest.Began)
 }

@@ -2,6 +2,7 @@ package problems_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/internal/statetest"
 	"github.com/supervisord/supervisord/supervisor/problems"
@@ -21,7 +22,11 @@ func TestRewindOffersBothHistories(t *testing.T) {
 	held := func(s *scene) { s.DBScale.Rewind = state.Rewind{Host: "a", Held: true} }
 	archived := func(s *scene) { s.Archive("c") }
 	expect("no rewind", "")
-	expect("a standby", "data switch db --force; to continue with the older data, run supervisord data accept db", held)
+	expect("a standby", "which lacks up to 1s of writes, run supervisord data switch db --force; to continue with the older data", held)
+	expect("older data of unknown age", "which lacks all writes since it was copied, run supervisord data accept db", held)
+	expect("older data", "which lacks up to 41s of writes, run supervisord data accept db", held, func(s *scene) {
+		s.DBScale.Rewind.Since, s.DBScale.Rewind.DataTime = s.Time, s.Ago(40*time.Second)
+	})
 	expect("an archive", "backup restore db --at latest", held, archived)
 	expect("a single host", "--at 2026-01-02T02:59:59Z", held, archived, func(s *scene) {
 		s.Ledgers = s.Ledgers.Put("db", state.Ledger{Service: "db", Unknown: []state.UnknownFile{{Chain: "chain", At: s.Time}}})

@@ -113,6 +113,7 @@ func rules() map[Key]Rule {
 func dataRules() map[Key]Rule {
 	return map[Key]Rule{
 		DataRewound:        {},
+		RollbackPartial:    {},
 		StorageMissing:     {},
 		StorageSplit:       {For: time.Minute},
 		DatabaseDown:       {For: 15 * time.Second},

@@ -63,7 +63,7 @@ func (v View) storage() (all []Problem) {
 			Hint:    v.missingStorageHint(s),
 		})
 	}
-	return append(all, v.rewinds()...)
+	return slices.Concat(all, v.rewinds(), v.stayingServices())
 }
 
 func (v View) missingStorageHint(s state.Storage) string {

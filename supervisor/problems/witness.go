@@ -24,7 +24,8 @@ func (v View) unreconciled() (all []Problem) {
 			newest := l.Unknown[0]
 			evidence = fmt.Sprintf("%s has backups of %s up to %s that this cluster did not write",
 				newest.Target, l.Service, newest.At.UTC().Format(time.RFC3339))
-			hint = fmt.Sprintf("only if %s lacks the data in them, run %s; %s", l.Service, v.restoreUnknown(l.Service, newest), hint)
+			hint = fmt.Sprintf("only if %s lacks the data in them, run %s, which discards %s from before this problem and all later ones; %s",
+				l.Service, v.restoreUnknown(l.Service, newest), writesOf(l.Found.Sub(newest.At)), hint)
 		}
 		all = append(all, Problem{
 			Key: BackupsUnreconciled, Severity: state.SeverityWarning, Subject: about.Backups.Subject(l.Service), Since: l.Found,

@@ -14,10 +14,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -298,6 +295,11 @@ func invalidFile(err error) error {
 // ensureImages ensures that the image of each changed service is on every host
 // that may run it, pulling it if necessary.
 func (r *Releases) ensureImages(ctx context.Context, c state.Cluster, spec state.Spec) error {
+	return imagesError(spec, r.missingImages(ctx, c, spec))
+}
+
+// missingImages is ensureImages, and maps each image that a host lacks to the failures.
+func (r *Releases) missingImages(ctx context.Context, c state.Cluster, spec state.Spec) map[string][]string {
 	wanted := map[string]map[string]bool{}
 	for name, s := range spec.Services {
 		if s.Hash == c.Spec.Services[name].Hash {
@@ -311,14 +313,19 @@ func (r *Releases) ensureImages(ctx context.Context, c state.Cluster, spec state
 			wanted[image][h.Name] = true
 		}
 	}
-	failed := r.fetchAll(ctx, c, wanted)
+	return r.fetchAll(ctx, c, wanted)
+}
+
+// imagesError returns the error for a result of missingImages, or nil if it is empty.
+func imagesError(spec state.Spec, missing map[string][]string) error {
+	failed := slices.Concat(slices.Collect(maps.Values(missing))...)
 	if len(failed) == 0 {
 		return nil
 	}
 	slices.Sort(failed)
 	hint := "push them to a registry that the hosts can pull from, or load them there (docker load)"
 	for _, s := range spec.Services {
-		if s.HasBuild && s.Container.Named == "" && builtFrom(s.Container.Image) == "" && wanted[s.Container.Source()] != nil {
+		if s.HasBuild && s.Container.Named == "" && builtFrom(s.Container.Image) == "" && missing[s.Container.Source()] != nil {
 			hint = "add --build to build the services that have a build key, or " + hint
 			break
 		}
@@ -362,72 +369,6 @@ func mayRun(c state.Cluster, spec state.Spec, s state.Service, h state.Host) boo
 	home := c.HomeOf(s)
 	return !against && (home == "" || home == h.Name)
 }
-
-// Reachable ensures that every responding host has the images of a retained revision, so
-// that a rollback to it is possible. If it is not, the error lists the
-// revisions that can be rolled back to. It then calls CheckVersions.
-func (r *Releases) Reachable(ctx context.Context, revision uint64) error {
-	c := r.current()
-	to, ok := c.Releases.Get(state.ReleaseKey(revision))
-	if !ok {
-		return &exchange.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("revision %d is no longer retained", revision)}
-	}
-	if err := r.checkRollback(ctx, c, to.Spec); err != nil {
-		return err
-	}
-	c = r.withoutSilentHosts(ctx, c)
-	err := r.ensureImages(ctx, c, to.Spec)
-	if err == nil {
-		return r.CheckVersions(ctx, c, to.Spec)
-	}
-	var others []string
-	for other := range c.Releases.Values() {
-		if other.Revision == revision || other.Revision == c.Spec.Revision || other.State != state.ReleaseHealthy {
-			continue
-		}
-		short, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)
-		if r.ensureImages(short, c, other.Spec) == nil {
-			others = append(others, strconv.FormatUint(other.Revision, 10))
-		}
-		cancel()
-	}
-	hint := "build or load the image again; no other healthy revision has all of its images"
-	if len(others) > 0 {
-		hint = "these healthy revisions have all of their images: " + strings.Join(others, ", ")
-	}
-	return &exchange.Error{Status: http.StatusConflict, Message: fmt.Sprintf("revision %d cannot be restored: %v", revision, err), Hint: hint}
-}
-
-// pingTimeout is the time after which a host counts as silent.
-const pingTimeout = 3 * time.Second
-
-// withoutSilentHosts returns c with the hosts that do not respond marked as lost. The failure of a
-// host may be the reason for a rollback, and must not prevent it. If such a host returns, it
-// fetches the images when it needs them.
-func (r *Releases) withoutSilentHosts(ctx context.Context, c state.Cluster) state.Cluster {
-	if r.Ping == nil {
-		return c
-	}
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-	hosts := slices.Collect(c.Hosts.Values())
-	var pings sync.WaitGroup
-	for k, h := range hosts {
-		pings.Go(func() {
-			if h.Name != r.Host && !h.IsLost() && r.Ping(ctx, h.Peer) != nil {
-				hosts[k].Lost = time.Now()
-			}
-		})
-	}
-	pings.Wait()
-	for _, h := range hosts {
-		c.Hosts = c.Hosts.Put(h.Name, h)
-	}
-	return c
-}
-
-// rollbackCheckTimeout is the timeout for checking an alternative rollback revision.
-const rollbackCheckTimeout = 5 * time.Second
 
 // HaveImages ensures that the images of the given services are on every host
 // that may run them.

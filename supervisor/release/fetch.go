@@ -15,8 +15,9 @@ func (r *Releases) Obtain(ctx context.Context, image string) error {
 	return r.spread(ctx, r.current(), image, []string{r.Host})[r.Host]
 }
 
-// fetchAll fetches images to hosts and returns the failures.
-func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[string]map[string]bool) (failed []string) {
+// fetchAll fetches images to hosts and returns the failures by image.
+func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[string]map[string]bool) map[string][]string {
+	failed := map[string][]string{}
 	var mu sync.Mutex
 	var images sync.WaitGroup
 	for image, on := range wanted {
@@ -26,7 +27,7 @@ func (r *Releases) fetchAll(ctx context.Context, c state.Cluster, wanted map[str
 			defer mu.Unlock()
 			for host, err := range failures {
 				if !c.InPool(host) || !r.isLeaving(host) {
-					failed = append(failed, fmt.Sprintf("%s: %v", host, err))
+					failed[image] = append(failed[image], fmt.Sprintf("%s: %v", host, err))
 				}
 			}
 		})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -69,14 +70,14 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	if spec, err = r.pin(ctx, c, spec, d); err != nil {
 		return spec, warnings, err
 	}
-	spec, unsupported := c.WithSupportedScaling(spec)
+	spec, unsupported := c.WithSupportedScaling(withStayingServices(c, spec, d))
 	warnings = append(warnings, unsupported...)
 	if r.Unapplied != nil {
 		warnings = append(warnings, r.Unapplied(ctx, spec)...)
 	}
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.discardedVolumes(ctx, spec), r.erasedBySleep(ctx, spec), rebuildWarnings(spec, d), differences,
-		state.PasswordWarnings(c.Spec, spec), state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec))
+		state.PasswordWarnings(c.Spec, spec), state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec))
 	return spec, warnings, err
 }
 

@@ -48,7 +48,7 @@ func (s *Sync) reinterpreted(ctx context.Context, c state.Cluster, spec state.Sp
 	maps.Copy(all, c.Spec.Services)
 	maps.Copy(all, spec.Services)
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool {
-		return spec.Services[name].Hash == c.Spec.Services[name].Hash
+		return spec.Services[name].Hash == c.Spec.Services[name].Hash || c.Spec.Stays[name] != ""
 	})
 	if len(names) == 0 {
 		return nil

@@ -19,8 +19,8 @@ type BackupData struct {
 	BeforeFailure bool `json:"before_failure,omitempty"`
 }
 
-// backupData describes the backup that a task has taken. It returns nil while older hosts remain.
-func (c Cluster) backupData(t Task) *BackupData {
+// backupData describes the backup that a task has taken, starting at began. It returns nil while older hosts remain.
+func (c Cluster) backupData(t Task, began time.Time) *BackupData {
 	if !c.Supports(stateformat.Avoidance) {
 		return nil
 	}
@@ -35,7 +35,9 @@ func (c Cluster) backupData(t Task) *BackupData {
 		}
 	}
 	d.AfterFailure = c.hasFailedChanges(d.Revision)
-	d.DataVersion = c.historyOf(t.Service).last(func(change DataChange) bool { return change.Index <= BackupIndex(t.Backup) })
+	d.DataVersion = c.historyOf(t.Service).last(func(change DataChange) bool {
+		return change.Index <= BackupIndex(t.Backup) || (t.AfterMigration && !change.At.After(began))
+	})
 	return d
 }
 

@@ -160,6 +160,7 @@ var definitions = []definition{
 	define[VacateService]("vacate_service", stateformat.Operations),
 	define[ReportLoaded]("report_loaded", stateformat.Avoidance),
 	define[CommitSwap]("commit_swap", stateformat.Avoidance),
+	define[CancelTask]("cancel_task", stateformat.Throughput),
 	define[PrepareRollback]("prepare_rollback", stateformat.Avoidance),
 	define[CancelRollback]("cancel_rollback", stateformat.Avoidance),
 	define[VacateStorage]("vacate_storage", stateformat.Sealed),

@@ -12,7 +12,7 @@ import (
 // gets the definition that last ran on its data, because an older one may not read it.
 //
 // It returns false if there is no such definition, or if the release has changed the
-// service's storage or kind, so that the earlier definition no longer fits the state.
+// service's kind or its data has moved, so that the earlier definition no longer fits the state.
 func (c Cluster) Fallback(service string) (Service, bool) {
 	c = c.For(service)
 	now, defined := c.Spec.Services[service]
@@ -44,12 +44,33 @@ func (c Cluster) Fallback(service string) (Service, bool) {
 		return Service{}, false
 	}
 	mayBeUpgraded := old.ownsStorage() && !recorded
-	if mayBeUpgraded || (old.HasHome() && !keepsData(old, now)) {
+	if mayBeUpgraded || (old.HasHome() && !keepsData(old, now) && !c.leftStorageDuringRelease(old)) {
 		return Service{}, false
 	}
 	// The old instances must not overlap either, if the release has asked for that.
 	old.Update.StopFirst = old.Update.StopFirst || now.Update.StopFirst
 	return old, true
+}
+
+// leftStorageDuringRelease reports whether the open release will take storage away from an earlier definition,
+// but has replaced no instance yet. The earlier definition then has the same data as an instance that had kept running.
+func (c Cluster) leftStorageDuringRelease(old Service) bool {
+	home, _ := c.Homes.Get(old.Name)
+	p, _ := c.Progress.Get(old.Name)
+	isWaiting := p.Stage != "" && p.Stage.Before(StageReplacement)
+	for i := range c.Replicas(old.Name) {
+		isWaiting = isWaiting && i.Revision == old.Hash
+	}
+	return isWaiting && len(c.storageLeftBy(old, home.Host)) > 0 && c.Supports(stateformat.Throughput)
+}
+
+// storageLeftBy returns the storage on a host that an earlier definition mounts, and that the open release has replaced.
+func (c Cluster) storageLeftBy(old Service, host string) []Storage {
+	good, _ := c.Releases.Get(ReleaseKey(c.Rollout.Good))
+	return slices.DeleteFunc(c.storageOf(old.Name), func(s Storage) bool {
+		isLeft := !s.Current() && s.Replaced.After(good.At) && c.Rollout.Of(old.Name)
+		return !isLeft || s.Host != host || !s.mountedIn(old.Container)
+	})
 }
 
 // keepsData reports whether now writes to all storage that old writes to.

@@ -53,7 +53,7 @@ type formatted interface {
 var _ = []formatted{
 	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, DrainHost{}, Fail{}, FinishRollout{},
 	FinishTask{}, InProject{}, Park{}, Place{}, RaiseAlert{}, RegisterHost{}, ReportHealth{}, SetSpec{}, StartCanary{},
-	PruneNow{}, RollBack{}, FailCertOrder{}, WakeService{}, RequestMachine{}, DrainMachine{},
+	PruneNow{}, RollBack{}, FailCertOrder{}, WakeService{}, RequestMachine{}, DrainMachine{}, PrepareRollback{}, ReportRewind{},
 }
 
 // ErrOlderHosts is wrapped by the error for a command that cannot be proposed

@@ -3,7 +3,7 @@ package state
 import "time"
 
 // RehearsalLimits is x-deploy.rehearsal: the limits that a job must meet on a copy of its database.
-// A zero field sets no limit.
+// A zero field sets no limit, except that MaxDuration then is an hour.
 type RehearsalLimits struct {
 	MaxDuration time.Duration `json:"max_duration,omitempty"`
 	// MaxLock limits how long one transaction blocks the reads or writes of a table.

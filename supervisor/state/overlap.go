@@ -9,6 +9,7 @@ import (
 
 // This file decides which operations may overlap. The operations in progress are derived from the
 // state, so no lock can leak. An operation that waits holds nothing, so two cannot wait for each other.
+// The exception is a task with AfterMigration, because a running migration waits for nothing.
 // A failover, a recovery and an operator's stop never wait.
 
 // OperationKind is the way in which an operation uses a service.
@@ -120,7 +121,7 @@ func (c Cluster) BlockerOf(now time.Time, wanted ...Operation) (Blocker, bool) {
 
 func (c Cluster) mustWait(second, first Operation) bool {
 	switch {
-	case second.Task.Kind == TaskRecover:
+	case second.Task.Kind == TaskRecover, second.Task.AfterMigration && first.Kind == OperationMigrate:
 		return false
 	case first.Kind == OperationReboot && c.mayComeFromUpdate(second.Task):
 		return false

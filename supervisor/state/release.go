@@ -146,6 +146,8 @@ type RollBack struct {
 	Confirm *Confirmation `json:"confirm,omitempty"`
 	// Data is restored as a stage of the rollback, if it is set. It requires stateformat.DataFacts.
 	Data *RollbackData `json:"data,omitempty"`
+	// Stays maps each service that retains its active definition to the reason. It requires stateformat.Throughput.
+	Stays map[string]string `json:"stays,omitempty"`
 }
 
 // ReleaseKey returns the key of a revision in Cluster.Releases.
@@ -223,7 +225,7 @@ func (ch *change) keep(r Release) {
 		}
 		usedByPool := ch.view == nil && (old.Revision == ch.Pool.Revision || old.Revision == ch.Pool.TokenRevision)
 		inUse := old.Revision == ch.Rollout.Good || old.Revision == ch.Spec.Revision || usedByPool
-		if !inUse && !ch.definesRunningJob(old.Revision) {
+		if !inUse && !ch.definesRunningJob(old.Revision) && !ch.hasFilesOfStaying(old) {
 			ch.Releases = ch.Releases.Delete(key)
 			ch.retire(old.Spec)
 		}
@@ -399,6 +401,14 @@ func (cmd RollBack) check(ch *change) (Release, []Restore, error) {
 		return to, nil, refuse("revision %d is no longer retained", cmd.To)
 	case cmd.To == cmd.Revision:
 		return to, nil, refuse("revision %d is already active", cmd.To)
+	}
+	for _, name := range slices.Sorted(maps.Keys(cmd.Stays)) {
+		if _, defined := ch.Spec.Services[name]; !defined {
+			return to, nil, refuse("service %q not found", name)
+		}
+	}
+	if to.Spec = ch.WithStaying(to.Spec, cmd.Stays); cmd.Failed {
+		to.Spec = ch.withStayingStorage(to.Spec)
 	}
 	restores, err := cmd.restores(ch.Cluster, to)
 	return to, restores, err

@@ -25,6 +25,9 @@ func (r Restore) isRestoredBy(t Task) bool {
 }
 
 func (cmd RollBack) format() int {
+	if len(cmd.Stays) > 0 {
+		return stateformat.Throughput
+	}
 	if cmd.Data != nil {
 		return stateformat.DataFacts
 	}

@@ -18,6 +18,10 @@ type Rewind struct {
 	// Held keeps the service from running. Its standby or its archive has the newer data, and
 	// every write would start a second history.
 	Held bool `json:"held,omitempty"`
+	// DataTime is the time of the last write in the older data, or zero if that is unknown. Served is the longest
+	// that the service may have taken writes on that data before it was held. They require stateformat.Throughput.
+	DataTime time.Time     `json:"data_time,omitzero"`
+	Served   time.Duration `json:"served,omitempty"`
 }
 
 // HeldByRewind reports whether a service must not run because its data has gone back in time.
@@ -71,7 +75,9 @@ func (ch *change) rewindHost(host string) {
 		archived := slices.ContainsFunc(a.Chains, func(h Chain) bool { return h.Open() && h.InBuckets() && len(h.Bases) > 0 })
 		replicated := p.Standby.Stage == StandbyBuilt && p.Standby.Host != host
 		// A promotion has given up the old primary's data, and must finish.
-		ch.rewind(home, (archived || replicated) && p.Switch.Phase != SwitchPromoting)
+		hasNewerCopy := (archived || replicated) && p.Switch.Phase != SwitchPromoting
+		// The mark is not among the data. Since stateformat.Throughput, the host judges the data before its next start.
+		ch.rewind(home, hasNewerCopy && (!ch.Supports(stateformat.Throughput) || p.Switch.Phase != ""))
 	}
 }
 
@@ -81,29 +87,58 @@ func (ch *change) rewind(home Home, hold bool) {
 		return
 	}
 	scale.Rewind = Rewind{Host: home.Host, Since: ch.now, Held: hold}
-	ch.Scales = ch.Scales.Put(home.Service, scale)
 	for i := range ch.Replicas(home.Service) {
 		if hold && i.Active() {
+			if i.Phase != Assigned && ch.Supports(stateformat.Throughput) {
+				scale.Rewind.Served = ch.now.Sub(i.PlacedAt)
+			}
 			ch.drain(i, "its data has gone back in time")
 		}
 	}
+	ch.Scales = ch.Scales.Put(home.Service, scale)
 }
 
-// ReportRewind stops a database that is behind its WAL archive.
+// ReportRewind stops a database that is behind its WAL archive or, before its start, its standby.
 type ReportRewind struct {
 	Service string `json:"service"`
 	Host    string `json:"host"`
 	// Chain is the open chain that has the newer WAL.
 	Chain string `json:"chain"`
+	// Instance is set instead of Chain if the host has not started that instance. DataTime is as in Rewind.
+	// They require stateformat.Throughput.
+	Instance string    `json:"instance,omitempty"`
+	DataTime time.Time `json:"data_time,omitzero"`
+}
+
+func (cmd ReportRewind) format() int {
+	if cmd.Instance != "" {
+		return stateformat.Throughput
+	}
+	return stateformat.Avoidance
 }
 
 func (cmd ReportRewind) apply(ch *change) error {
+	if cmd.Instance != "" {
+		return cmd.holdBeforeStart(ch)
+	}
 	home, _ := ch.Homes.Get(cmd.Service)
 	a, _ := ch.Archives.Get(cmd.Service)
 	if home.Host != cmd.Host || !slices.ContainsFunc(a.Chains, func(h Chain) bool { return h.ID == cmd.Chain && h.Open() }) {
 		return refuse("the data or the archive of %s has changed", cmd.Service)
 	}
 	ch.rewind(home, true)
+	return nil
+}
+
+func (cmd ReportRewind) holdBeforeStart(ch *change) error {
+	i, _ := ch.Instances.Get(cmd.Instance)
+	if i.Phase != Assigned || i.Host != cmd.Host || len(ch.KnownWALOf(cmd.Service)) == 0 {
+		return refuse("the data or the copies of %s have changed", cmd.Service)
+	}
+	ch.rewind(Home{Service: cmd.Service, Host: cmd.Host}, true)
+	scale, _ := ch.Scales.Get(cmd.Service)
+	scale.Rewind.DataTime = cmd.DataTime
+	ch.Scales = ch.Scales.Put(cmd.Service, scale)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/statetest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -32,9 +33,11 @@ func TestRewindHoldsOnlyDatabasesWithNewerData(t *testing.T) {
 		s.B.DiskMark = 9
 	})
 	expect := statetest.Rules(t, marked, rewindAfter(state.MarkDisk{Host: "a", Mark: 3, Lost: 9}))
-	expect("a standby", "rewound=a; held=true; primary=draining; sync=on; standby=b;")
-	expect("an archive", "held=true", (*scene).NoStandby, restorableArchive)
-	expect("no other copy", "rewound=a; held=false; primary=ready", (*scene).NoStandby)
+	olderHost := func(s *scene) { s.B.Format = stateformat.Throughput - 1 }
+	expect("only the mark is known to be old", "rewound=a; held=false; primary=ready; sync=on; standby=b;")
+	expect("a standby, and no check of the data", "rewound=a; held=true; primary=draining; sync=on; standby=b;", olderHost)
+	expect("an archive, and no check of the data", "held=true", olderHost, (*scene).NoStandby, restorableArchive)
+	expect("no other copy", "rewound=a; held=false; primary=ready", olderHost, (*scene).NoStandby)
 	expect("a delayed report", "later mark", func(s *scene) { s.A.DiskMark = 4 })
 
 	expect = statetest.Rules(t, marked, rewindAfter(state.MarkDisk{Host: "b", Mark: 3, Lost: 9}))
@@ -47,6 +50,12 @@ func TestRewindHoldsOnlyDatabasesWithNewerData(t *testing.T) {
 	expect = statetest.Rules(t, marked, rewindAfter(state.ReportRewind{Service: "db", Host: "a", Chain: "chain"}))
 	expect("an open chain", "held=true; primary=draining", restorableArchive)
 	expect("a closed chain", "has changed", restorableArchive, func(s *scene) { s.Chain.Closed = s.Time })
+
+	assigned := statetest.With(marked, func(s *scene) { s.Primary.Phase = state.Assigned })
+	expect = statetest.Rules(t, assigned, rewindAfter(state.ReportRewind{Service: "db", Host: "a", Instance: "db-1.1"}))
+	expect("before the start", "rewound=a; held=true", (*scene).NoStandby, restorableArchive)
+	expect("it has started", "have changed", restorableArchive, func(s *scene) { s.Primary.Phase = state.Ready })
+	expect("the newer data is gone", "have changed", (*scene).NoStandby)
 }
 
 func TestRewindLastsUntilAnOperatorDecides(t *testing.T) {

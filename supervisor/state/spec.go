@@ -50,6 +50,9 @@ type Spec struct {
 	Maintenance *MaintenanceSettings `json:"maintenance,omitempty"`
 	// Previews is nil without x-supervisor.previews.
 	Previews *Previews `json:"previews,omitempty"`
+	// Stays maps each service that a rollback has left as it was to the reason. Its definition is not the one
+	// in Source. It requires stateformat.Throughput.
+	Stays map[string]string `json:"stays,omitempty"`
 }
 
 // Nginx is the x-supervisor.nginx key.

@@ -120,11 +120,15 @@ func (s Spec) Needs(def Service, storage Mount) bool {
 // the storage of other services.
 func (c Cluster) NeededStorage(host string, s Service) []Storage {
 	c = c.For(s.Name)
-	return slices.DeleteFunc(c.ExpectedStorage(host), func(v Storage) bool {
+	needed := slices.DeleteFunc(c.ExpectedStorage(host), func(v Storage) bool {
 		// An operator may delete the directory of a removed service from a larger one.
 		abandoned := !c.InUse(v) && !slices.ContainsFunc(s.Container.Mounts, v.Mount().Contains)
 		return abandoned || !c.Spec.Needs(s, v.Mount())
 	})
+	if s.Hash != c.Spec.Services[s.Name].Hash {
+		needed = append(needed, c.storageLeftBy(s, host)...)
+	}
+	return needed
 }
 
 // HostFor returns the host on which a definition's new instances must run: the home of its

@@ -63,6 +63,9 @@ type Task struct {
 	// Transfer is what a move takes along.
 	Transfer Transfer `json:"transfer,omitzero"`
 	RestoreSteps
+	// AfterMigration is set if the task was accepted during a migration, and its host must wait for that.
+	// It requires stateformat.Throughput.
+	AfterMigration bool `json:"after_migration,omitempty"`
 }
 
 // Overtaken returns the reason why a backup for a revision can no longer capture the data from
@@ -140,6 +143,10 @@ type BeginTask struct {
 	Next time.Time `json:"next,omitzero"`
 	// ForRollback is as in RestoreSteps.
 	ForRollback bool `json:"for_rollback,omitempty"`
+	// AfterMigration is as in Task. Once rejects the command if Cluster.AlreadyRestored. They require
+	// stateformat.Throughput.
+	AfterMigration bool `json:"after_migration,omitempty"`
+	Once           bool `json:"once,omitempty"`
 }
 
 // FinishTask records the result of a task.
@@ -172,6 +179,9 @@ type FinishTask struct {
 }
 
 func (cmd BeginTask) format() int {
+	if cmd.AfterMigration || cmd.Once {
+		return stateformat.Throughput
+	}
 	if cmd.ForRollback {
 		return stateformat.Avoidance
 	}
@@ -229,7 +239,10 @@ func (cmd BeginTask) apply(ch *change) error {
 	t := Task{
 		ID: fmt.Sprintf("%s.%d", cmd.Service, ch.index), Kind: cmd.Kind, Service: cmd.Service, Host: cmd.Host,
 		Backup: cmd.Backup, Backups: cmd.Backups, To: cmd.To, By: cmd.By, Before: cmd.Before, Began: ch.now, RestoreOptions: cmd.RestoreOptions,
-		RestoreSteps: RestoreSteps{ForRollback: cmd.ForRollback},
+		RestoreSteps: RestoreSteps{ForRollback: cmd.ForRollback}, AfterMigration: cmd.AfterMigration,
+	}
+	if done, isRepeated := ch.AlreadyRestored(t, ch.now); isRepeated && cmd.Once {
+		return refuse("%s has already been restored (%s)", t.Backup, done.ID)
 	}
 	if err := ch.checkOverlap(ch.TaskOperations(t)...); err != nil {
 		return err

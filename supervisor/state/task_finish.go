@@ -76,7 +76,7 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 	r.Host = t.Host
 	r.By = t.By
 	r.Before = t.Before
-	r.Data = ch.backupData(t)
+	r.Data = ch.backupData(t, r.Began)
 	ch.addReleaseBackup(t)
 	if active := ch.Spec.Backup.Store(); r.Store != "" && r.Store != active {
 		r = r.afterSwitch(r.Store, active)

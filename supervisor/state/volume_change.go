@@ -297,17 +297,22 @@ func (c Cluster) rollbackObstacle(to Spec) string {
 	if err := errors.Join(c.groupObstacle(to), c.CheckPoolChange(to), c.CheckIsolation(to)); err != nil {
 		return fmt.Sprintf("not rolled back because %v", err)
 	}
-	changes := slices.DeleteFunc(c.storageChanges(to, nil, c.currentStorage), func(change StorageChange) bool {
-		from := change.From
-		dropped := change.To == nil && change.Setting == "" && change.RenamedTo == ""
-		added := !slices.ContainsFunc(c.storageOf(from.Service), func(s Storage) bool { return s.Target == from.Target && s.Source != from.Source })
-		return (dropped && added) || !from.Served
-	})
+	changes := c.storageLostBy(to)
 	if len(changes) == 0 {
 		return ""
 	}
 	e := &UnconfirmedError{Storage: changes}
 	return fmt.Sprintf("not rolled back because %v; to confirm, run supervisord rollback %s", e, e.Flags())
+}
+
+// storageLostBy returns the changes of an automatic rollback that would take a service away from data in use.
+func (c Cluster) storageLostBy(to Spec) []StorageChange {
+	return slices.DeleteFunc(c.storageChanges(to, nil, c.currentStorage), func(change StorageChange) bool {
+		from := change.From
+		dropped := change.To == nil && change.Setting == "" && change.RenamedTo == ""
+		added := !slices.ContainsFunc(c.storageOf(from.Service), func(s Storage) bool { return s.Target == from.Target && s.Source != from.Source })
+		return (dropped && added) || !from.Served
+	})
 }
 
 // abandonFailedVolumes releases the anonymous volumes that the failed release brought

@@ -35,10 +35,11 @@ type Orders struct {
 }
 
 // BeginTask assigns an operator's task to a host. If the request is rejected,
-// an *exchange.Error gives the reason. If the requested restore is already running, it returns that task.
+// an *exchange.Error gives the reason. If the requested restore is already running or has just
+// finished, it returns that task.
 func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task, error) {
 	c, _ := b.Runner.Cluster.Current()
-	if t, repeated := runningRestore(c, o); repeated {
+	if t, repeated := b.repeatedRestore(c, o); repeated {
 		return t, nil
 	}
 	if options, ok := pitr.Unrecorded(c, o.Backup); ok && o.Kind == state.TaskRestore && o.RestoreOptions == (state.RestoreOptions{}) {
@@ -60,6 +61,7 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 		return state.Task{}, conflict("revision %d is already active", active)
 	}
 	cmd := state.BeginTask{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, RestoreOptions: o.RestoreOptions, By: o.By, Before: o.Before}
+	cmd.Once = o.Kind == state.TaskRestore && !o.Again && c.Supports(stateformat.Throughput)
 	if o.Kind.Relocates() {
 		// The destination is already the task's host.
 		cmd.To = ""
@@ -70,6 +72,7 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if err := b.checkTurn(c, o, service, host); err != nil {
 		return state.Task{}, err
 	}
+	cmd.AfterMigration = b.orderedTask(c, o, service, host).AfterMigration
 	before := c.Index
 	cmds := []state.Command{cmd}
 	if c.Supports(stateformat.Lifecycle) {
@@ -79,7 +82,7 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if err = b.Runner.Cluster.Propose(ctx, cmds...); errors.Is(err, state.ErrRefused) {
 		// Another operation may have started since the check.
 		c, _ = b.Runner.Cluster.Current()
-		if t, repeated := runningRestore(c, o); repeated {
+		if t, repeated := b.repeatedRestore(c, o); repeated {
 			return t, nil
 		}
 		err = cmp.Or(b.checkTurn(c, o, service, host), err)
@@ -88,6 +91,28 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 		return state.Task{}, err
 	}
 	return b.awaitBegun(ctx, cmd, before)
+}
+
+// repeatedRestore returns the task that an order to restore repeats.
+func (b Orders) repeatedRestore(c state.Cluster, o exchange.TaskOrder) (state.Task, bool) {
+	if t, isRunning := runningRestore(c, o); isRunning || o.Again {
+		return t, isRunning
+	}
+	source, _ := c.FindBackup(o.Backup)
+	point, _ := state.ParsePoint(o.Backup)
+	t := state.Task{Kind: o.Kind, Service: cmp.Or(o.Service, source.Service, point.Service), Backup: o.Backup, To: o.To, RestoreOptions: o.RestoreOptions}
+	done, isRepeated := c.AlreadyRestored(t, b.Runner.Cluster.Now())
+	return done.Task, isRepeated
+}
+
+// orderedTask returns the task of an order, as far as its operations depend on it.
+func (b Orders) orderedTask(c state.Cluster, o exchange.TaskOrder, service, host string) state.Task {
+	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, By: o.By, Before: o.Before}
+	t.AfterMigration = o.AfterMigration && (o.Kind == state.TaskBackup || o.Kind == state.TaskRestore) && c.Supports(stateformat.Throughput)
+	// If the task cannot wait for the migration, the request does.
+	waits, err := c.AwaitsMigration(t, b.Runner.Cluster.Now())
+	t.AfterMigration = waits && err == nil
+	return t
 }
 
 // runningRestore returns the task that is already carrying out an order to restore. If the order waited for
@@ -114,8 +139,7 @@ func (b Orders) checkTurn(c state.Cluster, o exchange.TaskOrder, service, host s
 		// The order postpones the test.
 		c.Tasks = c.Tasks.Delete(service)
 	}
-	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, By: o.By, Before: o.Before}
-	blocker, blocked := c.BlockerOf(b.Runner.Cluster.Now(), c.TaskOperations(t)...)
+	blocker, blocked := c.BlockerOf(b.Runner.Cluster.Now(), c.TaskOperations(b.orderedTask(c, o, service, host))...)
 	if !blocked {
 		return nil
 	}

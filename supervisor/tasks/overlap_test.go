@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -141,5 +142,32 @@ func TestRepeatedRestoreDoesNotFollowASwapOnALostHost(t *testing.T) {
 	f.commit(state.ReportLoaded{Task: f.order(o).task.ID, Service: "db"}, state.LoseHost{Name: "a"})
 	if _, err := (Orders{Runner: f.runner}).BeginTask(t.Context(), o); err == nil || !strings.Contains(err.Error(), "host a is lost") {
 		t.Errorf("the order returned %v", err)
+	}
+}
+
+func TestBackupIsAcceptedDuringAMigration(t *testing.T) {
+	f := newRestoreFixture(t)
+	next := f.c.Spec
+	next.Hash, next.Services = "next", maps.Clone(next.Services)
+	next.Services["migrate"] = state.Service{
+		Name: "migrate", Hash: "1", Replicas: 1, Job: &state.Job{Attempts: 1}, DependsOn: []state.Dependency{{Service: "db"}},
+	}
+	f.commit(state.SetSpec{Spec: next, Base: f.c.Spec.Revision, By: "root", BackedUp: true})
+	f.commit(state.Place{Service: "migrate", Slot: 1, Host: "a", Revision: "1"})
+	migration := state.InstanceID("migrate", 1, f.c.Index)
+	f.commit(state.Observe{ID: migration, Phase: state.Ready, Container: "k"})
+
+	order := exchange.TaskOrder{Kind: state.TaskBackup, Service: "db"}
+	if _, err := (Orders{Runner: f.runner}).BeginTask(t.Context(), order); err == nil {
+		t.Fatal("an order that must not wait is accepted")
+	}
+	order.AfterMigration = true
+	w := f.order(order)
+	if waits, err := f.c.AwaitsMigration(w.task, time.Now()); !waits || err != nil {
+		t.Fatalf("the task waits: %t, %v", waits, err)
+	}
+	f.commit(state.Complete{ID: migration})
+	if _, err := f.runner.awaitMigration(t.Context(), w.task); err != nil {
+		t.Error(err)
 	}
 }

@@ -32,7 +32,7 @@ func (f *restoreFixture) deploySide(project string, b *state.Backup, o state.Pro
 	db.Name, db.Project, db.Backup = project+".db", project, b
 	db.Ingress = &lbconfig.Ingress{Hosts: []string{project + ".test"}}
 	spec := state.Spec{Project: project, Hash: "1", Services: map[string]state.Service{db.Name: db}}
-	f.commit(state.InProject{Project: project, Command: state.SetSpec{Spec: spec, Base: f.c.In(project).Spec.Revision, Options: o}})
+	f.commit(state.InProject{Project: project, Command: state.SetSpec{Spec: spec, Base: f.c.In(project).Spec.Revision, Options: o, By: "root"}})
 	f.startSide(project)
 }
 

@@ -276,11 +276,17 @@ func (r *Runner) Progress() []exchange.TaskProgress {
 // after a restart.
 func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.FinishTask, ended bool) {
 	t := w.task
+	var err error
+	if t.AfterMigration {
+		w.progress.Enter("wait")
+		if c, err = r.awaitMigration(ctx, t); err != nil {
+			return state.FinishTask{ID: t.ID, Service: t.Service, Error: errorSummary(err)}, ctx.Err() == nil
+		}
+	}
 	c = c.For(t.Service)
 	log := r.Log.With("task", t.ID, "kind", t.Kind, "service", t.Service)
 	log.InfoContext(ctx, "task started", "backup", t.Backup)
 	cmd = state.FinishTask{ID: t.ID, Service: t.Service}
-	var err error
 	switch t.Kind {
 	case state.TaskBackup:
 		err = r.backup(ctx, c, w, &cmd)
@@ -314,6 +320,22 @@ func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 		log.InfoContext(ctx, "task completed", "detail", cmd.Detail)
 	}
 	return cmd, true
+}
+
+// awaitMigration returns the state once a task waits for no migration.
+func (r *Runner) awaitMigration(ctx context.Context, t state.Task) (state.Cluster, error) {
+	for {
+		c, changed := r.Cluster.Current()
+		if waits, err := c.AwaitsMigration(t, r.Cluster.Now()); !waits {
+			return c, err
+		}
+		select {
+		case <-ctx.Done():
+			return c, ctx.Err()
+		case <-changed:
+		case <-tick.Next(lookInterval):
+		}
+	}
 }
 
 // errorSummary formats an error for storage in the state: on one line and limited in

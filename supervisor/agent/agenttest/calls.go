@@ -65,6 +65,9 @@ func (e *Engine) Launch(ctx context.Context, l agent.Launch) (agent.Container, e
 		return agent.Container{}, err
 	}
 	id, err := e.create(ctx, l)
+	if err == nil && l.BeforeStart != nil {
+		err = l.BeforeStart(ctx, id)
+	}
 	if err == nil {
 		err = ctx.Err()
 	}

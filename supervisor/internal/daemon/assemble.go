@@ -124,7 +124,8 @@ func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *dir
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
 		Engine: s.engine, HasFiles: s.engine.HasFiles, RunHook: engine.Hooks{Engine: s.engine}.Run, Balance: s.balance,
-		Prober: prober{p, routes}, Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
+		LacksWAL: lacksWAL(s.engine),
+		Prober:   prober{p, routes}, Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
 		LongRequests: func() (map[string]int, error) { return long.InFlight(true) },
 		File:         specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs: &certs.CertifierOptions{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/helper/origin"
 	"github.com/supervisord/supervisord/supervisor/engine"
@@ -67,4 +68,11 @@ func (s *Daemon) tunnelOptions(e *relays.Engine) *tunnel.Options {
 
 func (s *Daemon) guardParts(relays relay.Dirs) *node.GuardParts {
 	return &node.GuardParts{Open: locks.Opener(databaseContainers{s.engine}), Sockets: sample.Established, Ask: origin.Ask, Relays: relays}
+}
+
+// lacksWAL returns node.Parts.LacksWAL.
+func lacksWAL(files pitr.Files) func(context.Context, string, state.KnownWAL) (bool, time.Time, error) {
+	return func(ctx context.Context, container string, known state.KnownWAL) (bool, time.Time, error) {
+		return pitr.LacksWAL(ctx, files, container, known)
+	}
 }

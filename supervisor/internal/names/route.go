@@ -120,7 +120,7 @@ func (n *Names) members(ctx context.Context, v view, service string) (all []memb
 	}
 	for i := range v.Of(service) {
 		l, runs := v.container(i.ID)
-		if r, ok := rankOf(i); ok && runs && !n.hasLeft(i) {
+		if r, ok := rankOf(i); ok && runs && !n.hasLeft(i) && !v.IdlesUntilSwap(i) {
 			all = append(all, member{target: l.Addresses, ports: n.portsOf(l, changing), rank: r})
 		}
 	}

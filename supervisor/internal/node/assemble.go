@@ -235,7 +235,7 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
 		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
 		Replica: n.Cluster, Report: n.Cluster, Connected: n.Cluster.Connected, Now: n.Cluster.Now,
-		Detours: n.avoidance, Log: log,
+		Detours: n.avoidance, LacksWAL: p.LacksWAL, Log: log,
 	}
 	if n.marker != nil {
 		o.Connected = n.marker.Connected

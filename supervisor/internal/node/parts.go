@@ -122,6 +122,8 @@ type Parts struct {
 	Connections func(address string) (int, error)
 	// HasFiles is as in agent.Options.
 	HasFiles func(ctx context.Context, container, dir string) (bool, error)
+	// LacksWAL is as in agent.Options.
+	LacksWAL func(ctx context.Context, container string, known state.KnownWAL) (bool, time.Time, error)
 	// Routes returns samples of the responses that Access has read since the last call. It may be nil.
 	Routes func() routestats.Report
 	// InFlight counts the requests awaiting a response, by address. It includes

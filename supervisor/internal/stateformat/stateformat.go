@@ -53,6 +53,7 @@ const (
 	// HostProofs adds the faults of failures. Its hosts filter their ports, and prove themselves after maintenance.
 	HostProofs = 19
 	// Throughput adds capacities in requests per second, more reasons for scaling decisions, and a drain time that
-	// is written with its default.
+	// is written with its default. It also adds partial rollbacks, canceled tasks, and the check of a primary's
+	// WAL before its start.
 	Throughput = 20
 )

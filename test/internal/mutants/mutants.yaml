@@ -199,7 +199,7 @@
 - name: rollback-swaps-storage
   harm: An automatic rollback takes a service away from storage that holds acknowledged writes.
   file: supervisor/state/volume_change.go
-  func: Cluster.rollbackObstacle
+  func: Cluster.storageLostBy
   find: (dropped && added) || !from.Served
   with: "true"
 

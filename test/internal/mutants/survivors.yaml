@@ -150,7 +150,7 @@ supervisor/plan/rollback_data.go:
     Every backup is newer than the zero record.
 
 supervisor/plan/rollback_restore.go:
-  'stopForRestore: !i.Active() && i.Phase != state.Parked':
+  'round.stopForRestore: !i.Active() && i.Phase != state.Parked':
     The state rejects the drain of a failed or draining instance.
 
 backup/sweep.go:

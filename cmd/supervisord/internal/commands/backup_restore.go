@@ -36,6 +36,10 @@ the restored data lacks a migration, and names the run-job or rollback to run.
 With --at, name a PostgreSQL service that has x-backup.continuous instead of a
 backup. Its server is restored to that time, and its previous data is kept.
 
+Repeating the command follows the first restore, or reports that it is done if
+it has finished within the last 30 minutes and since the last deploy. --again
+restores a second time. supervisord cancel ends a restore until its swap.
+
 A backup from another cluster requires --trust. If the cluster has no record
 of the backup, give its location instead of its ID: TARGET/CLUSTER/SERVICE/ID.`
 
@@ -84,6 +88,7 @@ func restore(e cli.Env) *cobra.Command {
 	c.Flags().StringVar(&use.To, "to", "", "database:NAME, volume:NAME, service:NAME or file:/PATH (default: replace the live data)")
 	c.Flags().StringVar(&at, "at", "", "restore a continuous backup to "+atUsage)
 	c.Flags().StringVar(&use.Only, "only", "", "restore only this database, or this volume of a backup of files")
+	c.Flags().BoolVar(&use.Again, "again", false, "restore even if the same restore has just finished")
 	c.Flags().BoolVar(&use.Trust, "trust", false, "restore a backup that the cluster has no record of")
 	c.Flags().StringVar(&use.Service, "service", "", "service to restore to, if the cluster has no record of the backup")
 	c.Flags().StringVar(&use.SignedBy, "signed-by", "", "key that the backup must be signed with, as printed by backup key")

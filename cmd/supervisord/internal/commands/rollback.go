@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
@@ -26,7 +28,9 @@ func Rollback(e cli.Env) *cobra.Command {
 The default is the last healthy revision that has not been rolled back. Instance
 counts are preserved. The revision's variables, secrets and mounted files return
 too, and rollback names those that change. Its jobs run only if the data lacks
-their migration.
+their migration. If a database or a worker cannot go back, the other services go
+back without it, and rollback then fails with the reason. Repeating a rollback that
+is running follows it.
 
 --with-data also restores databases from the backups taken before the release
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
@@ -34,7 +38,8 @@ After any other rollback, the default is the revision that it restored.
 If several backups could be from before the damage, it lists them and stops.
 REVISION then selects the code, and --backup selects other data than its own.
 It asks for confirmation and loads and checks each backup before it changes anything.
-The cluster then finishes the restore, even if you close the terminal.
+The cluster then finishes the restore, even if you close the terminal, unless you
+run supervisord cancel. Repeating the command restores again only with --backup.
 With --with-data, --timeout applies only if you set it.`,
 		Example: `  supervisord rollback
   supervisord rollback 7
@@ -83,8 +88,25 @@ func rollback(ctx context.Context, client *api.Client, w *progress.Watch, body a
 	if begun, err = w.Loads(ctx, client, begun); err != nil {
 		return err
 	}
+	switch {
+	case begun.Unchanged && body.WithData:
+		fmt.Fprintf(w.Err, "already done: revision %d has restored the data of revision %d, so nothing was changed; "+
+			"to restore it again, name the backup with --backup\n", begun.Release.Revision, begun.Release.Back)
+	case begun.Unchanged:
+		fmt.Fprintf(w.Err, "already done: revision %d has restored revision %d\n", begun.Release.Revision, begun.Release.Back)
+	case begun.Repeated:
+		fmt.Fprintf(w.Err, "following the rollback to revision %d, which is already running\n", begun.Release.Back)
+	}
 	printInputChanges(w.Env, "taking back", begun)
-	return w.Release(ctx, client, begun)
+	err = w.Release(ctx, client, begun)
+	if errors.Is(err, context.Canceled) && body.WithData {
+		return progress.WithCancelHint(err)
+	}
+	if stays := console.SortedKeys(begun.Release.Stays); err == nil && len(stays) > 0 {
+		return fmt.Errorf("the other services are rolled back, but not %s: %s",
+			strings.Join(stays, ", "), console.Printable(begun.Release.Stays[stays[0]]))
+	}
+	return err
 }
 
 func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch, body api.Rollback, yes bool) error {
@@ -101,6 +123,11 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	}
 	if body.Data != nil && plan.Active == 0 {
 		return errors.New("nothing was changed: the daemon does not support --backup; upgrade it")
+	}
+	if plan.Repeated {
+		// If the first rollback finished meanwhile, the names of the backups would ask for a second restore.
+		body.Data, body.Revision, body.Active, w.Detach = nil, plan.Revision, plan.Active, false
+		return rollback(ctx, client, w, body)
 	}
 	if yes {
 		fmt.Fprintln(w.Err, rollbackSummary(plan))

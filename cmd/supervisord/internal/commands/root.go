@@ -65,7 +65,7 @@ func groups(e cli.Env) []group {
 		{"Services", []*cobra.Command{Restart(e), Stop(e), Start(e), Down(e), RunJob(e), Certs(e), Cache(e), projectsCommand(e)}},
 		{"Releases", []*cobra.Command{Revisions(e), Canary(e), Promote(e), Abort(e)}},
 		{"Autoscaling", []*cobra.Command{Recommend(e), Plan(e), Replay(e)}},
-		{"Data", []*cobra.Command{Backup(e), Data(e), Volumes(e), Databases(e)}},
+		{"Data", []*cobra.Command{Backup(e), Data(e), cancelCommand(e), Volumes(e), Databases(e)}},
 		{"Monitoring", []*cobra.Command{Top(e), Events(e), Alerts(e), Silence(e), Notify(e), Monitoring(e)}},
 		{"Hosts", []*cobra.Command{hosts, Install(e), Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e),
 			volumeTool(e), filterPorts()}},

@@ -19,7 +19,7 @@ func meaningless() map[string]string {
 		claim       = "is covered by the note that the claim starts empty"
 	)
 	return map[string]string{
-		"Revision": bookkeeping, "Hash": bookkeeping, "Source": bookkeeping, "Services.Hash": bookkeeping,
+		"Revision": bookkeeping, "Hash": bookkeeping, "Source": bookkeeping, "Stays": bookkeeping, "Services.Hash": bookkeeping,
 		"Project":  "corresponds to the namespace, which kubectl selects",
 		"Networks": "is listed as a whole by listUnconverted",
 

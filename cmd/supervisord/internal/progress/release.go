@@ -194,6 +194,9 @@ func (p *events) awaitRollback(ctx context.Context, failed api.Release) error {
 			return fmt.Errorf("revision %d, which restores revision %d: %w", r.Revision, r.Back, err)
 		}
 		fmt.Fprintf(p.Err, "revision %d, which restores revision %d, is %s\n", end.Revision, end.Back, end.State)
+		for _, name := range console.SortedKeys(end.Stays) {
+			fmt.Fprintf(p.Err, "%s was not rolled back: %s\n", name, console.Printable(end.Stays[name]))
+		}
 	}
 	return nil
 }

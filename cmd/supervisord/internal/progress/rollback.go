@@ -15,7 +15,7 @@ import (
 // Loads waits until a rollback with data has loaded its copies, and returns the release that it has started.
 func (w *Watch) Loads(ctx context.Context, client *api.Client, begun api.Deployed) (api.Deployed, error) {
 	prepared := begun.Release.Rollback
-	if prepared == nil {
+	if prepared == nil || begun.Repeated {
 		return begun, nil
 	}
 	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
@@ -47,8 +47,14 @@ func (w *Watch) Loads(ctx context.Context, client *api.Client, begun api.Deploye
 		return true, nil
 	})
 	if err != nil {
-		return begun, w.unfinished(fmt.Sprintf("the rollback to revision %d", prepared.To), err, "supervisord status")
+		err = w.unfinished(fmt.Sprintf("the rollback to revision %d", prepared.To), err, "supervisord status")
+		return begun, WithCancelHint(err)
 	}
 	begun.LastEvent = p.after
 	return begun, failure
+}
+
+// WithCancelHint adds the command that cancels a rollback with data to the error of a wait that has ended early.
+func WithCancelHint(err error) error {
+	return fmt.Errorf("%w, and supervisord cancel cancels it until it swaps the data", err)
 }

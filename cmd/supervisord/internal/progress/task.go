@@ -39,7 +39,7 @@ func (w *Task) Register(c *cobra.Command) {
 // and the jobs that run again have completed.
 func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAnswer) error {
 	end, err := w.Result(ctx, client, begun)
-	if err != nil || w.Detach {
+	if err != nil || w.Detach || begun.Ended {
 		return err
 	}
 	// The warning comes first, because a service may be unable to become ready without the migration.
@@ -53,7 +53,13 @@ func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAns
 // Result is Follow without the wait for services. With Detach, it returns begun.
 func (w *Task) Result(ctx context.Context, client *api.Client, begun api.TaskAnswer) (api.TaskAnswer, error) {
 	fmt.Fprintf(w.Err, "task %s on %s\n", begun.Task.ID, begun.Task.Host)
-	if w.Detach {
+	if begun.Ended {
+		fmt.Fprintf(w.Err, "already done: %s was restored at %s, so nothing was changed; to discard the writes since then, add --again\n",
+			begun.Task.Backup, begun.Result.Ended.UTC().Format(time.RFC3339))
+	} else if begun.Repeated {
+		fmt.Fprintln(w.Err, "following the same restore, which is already running")
+	}
+	if w.Detach || begun.Ended {
 		if w.JSON {
 			return begun, console.JSON(w.Out, begun)
 		}
@@ -66,7 +72,11 @@ func (w *Task) Result(ctx context.Context, client *api.Client, begun api.TaskAns
 		err = fmt.Errorf("not finished after %s", w.timeout)
 	}
 	if err != nil {
-		return end, fmt.Errorf("task %s: %w. It continues; supervisord backup list shows the result", begun.Task.ID, err)
+		next := "supervisord backup list shows the result"
+		if begun.Task.ChangesLiveData() && !end.Task.Irrevocable() {
+			next += ", and supervisord cancel " + begun.Task.Uses() + " cancels it"
+		}
+		return end, fmt.Errorf("task %s: %w. It continues; %s", begun.Task.ID, err, next)
 	}
 	if w.JSON {
 		if err := console.JSON(w.Out, end); err != nil {

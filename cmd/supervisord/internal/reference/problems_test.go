@@ -78,6 +78,7 @@ func kinds() map[problems.Key]string {
 		problems.CollationChanged:    "the collation version of a PostgreSQL database has changed, so its text indexes may be corrupt",
 		problems.DatagramsLost:       "a service needs UDP between hosts, which is not supported",
 		problems.StorageSplit:        "services that share storage run on different hosts",
+		problems.RollbackPartial:     "a rollback has left a service as it was",
 		problems.DataRewound:         "the data of a service has gone back in time, as after booting a snapshot",
 		problems.StorageMissing:      "a volume or directory that held the data of a service is gone or empty",
 		problems.DatabaseDown:        "a database does not accept connections",

@@ -16,7 +16,7 @@ func chainAhead(c state.Cluster, service string, f admin.Status) (state.Chain, b
 	a, _ := c.Archives.Get(service)
 	for _, h := range a.Chains {
 		sameHistory := f.System == h.Source.System && f.Timeline == currentSource(h).Timeline
-		if sameHistory && state.LSN(f.Position) < h.Head().End && canUndoRewind(c, h) && !storageChanged(c, service, h) {
+		if sameHistory && state.LSN(f.Position) < h.Head().End && canUndoRewind(c, h) && !c.StorageChangedAfter(service, h) {
 			return h, true
 		}
 	}
@@ -127,14 +127,4 @@ func (u *uploader) serverStatus(ctx context.Context, c state.Cluster) (admin.Sta
 // canUndoRewind reports whether a database should stop so that it can be restored from a chain.
 func canUndoRewind(c state.Cluster, h state.Chain) bool {
 	return h.Open() && len(h.Bases) > 0 && c.Supports(stateformat.Avoidance)
-}
-
-// storageChanged reports whether a service was given other storage after a chain's last transaction.
-func storageChanged(c state.Cluster, service string, h state.Chain) bool {
-	for s := range c.Storage.Values() {
-		if s.Service == service && s.Replaced.After(h.Head().Until) {
-			return true
-		}
-	}
-	return false
 }

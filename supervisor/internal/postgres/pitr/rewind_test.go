@@ -38,7 +38,8 @@ func TestServerBehindItsArchive(t *testing.T) {
 	expect("a closed chain", "", func(s *scene) { s.Chain.Closed = s.Time })
 	expect("nothing to restore", "", func(s *scene) { s.Chain.Bases = nil })
 	expect("another volume", "", func(s *scene) {
-		s.Storage = s.Storage.Put("old", state.Storage{Service: "db", Replaced: s.Time.Add(time.Second)})
+		old := state.Storage{Service: "db", Source: "old", Replaced: s.Time.Add(time.Second)}
+		s.Storage = s.Storage.Put(old.Key(), old)
 	})
 }
 

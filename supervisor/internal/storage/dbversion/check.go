@@ -31,6 +31,9 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s would start %s on the data of %s in %s, but %s", e.service, e.to, e.from, e.storage.Place(), e.reason)
 }
 
+// Service returns the name of the database.
+func (e *Error) Service() string { return e.service }
+
 // Hint describes how to make the change safely.
 func (e *Error) Hint() string {
 	if e.step != "" {

@@ -2,6 +2,7 @@ package dbversion
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"path"
 	"regexp"
@@ -26,6 +27,40 @@ func checkPersistence(c state.Cluster, next state.Spec) error {
 		}
 	}
 	return nil
+}
+
+// Warnings names each Redis or Valkey server of next that would load an append-only file from before its time
+// as a cache. The operator may have deleted that file, so the change is not rejected.
+func Warnings(c state.Cluster, next state.Spec) (warnings []string) {
+	next = c.WithStorage(next)
+	for _, name := range slices.Sorted(maps.Keys(next.Services)) {
+		s := next.Services[name]
+		if s.Once() || s.Hash == c.Spec.Services[name].Hash || !isRedis(s) {
+			continue
+		}
+		for _, m := range next.DatabaseStorage(name) {
+			if loadsOldAppendFile(c, next, s, m) {
+				warnings = append(warnings, fmt.Sprintf("%s loads the append-only file of an earlier revision if that is still in %s, "+
+					"which brings old keys back; to start empty, stop the service and delete its append-only files first", name, m.Place()))
+			}
+		}
+	}
+	return warnings
+}
+
+func loadsOldAppendFile(c state.Cluster, next state.Spec, s state.Service, m state.Mount) bool {
+	target := definition{s, next.Inputs}
+	if from, to := comparePersistence(writingDefinition(c, next, s, m), target, m); from.appendOnly || !to.appendOnly {
+		return false
+	}
+	for r := range c.Releases.Values() {
+		earlier := definition{c.WithStorage(r.Spec).Services[s.Name], r.Spec.Inputs}
+		from, to := comparePersistence(earlier, target, m)
+		if r.State == state.ReleaseHealthy && from.appendOnly && from.appendPath != "" && from.appendPath == to.appendPath {
+			return true
+		}
+	}
+	return false
 }
 
 // lossIn is lossOfKeys for the data that s finds in mount m.

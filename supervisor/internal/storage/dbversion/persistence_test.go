@@ -140,3 +140,26 @@ func TestRollbackAcrossAChangeOfPersistence(t *testing.T) {
 		}
 	}
 }
+
+func TestOldAppendOnlyFileGetsAWarning(t *testing.T) {
+	const appends, nothing = "--appendonly,yes", "--save,"
+	for name, tc := range map[string]struct {
+		first, active, next string
+		warns               bool
+	}{
+		"back from a cache":    {appends, nothing, appends, true},
+		"the first such file":  {nothing, nothing, appends, false},
+		"the file is in use":   {appends, appends, appends + ",--maxmemory,1", false},
+		"it remains a cache":   {appends, nothing, nothing + ",--maxmemory,1", false},
+		"in another directory": {appends, nothing, appends + ",--dir,/data/new", false},
+	} {
+		c := state.New()
+		c.Releases = c.Releases.Put(state.ReleaseKey(1), state.Release{Revision: 1, Spec: redisWith(tc.first), State: state.ReleaseHealthy})
+		c.Spec = redisWith(tc.active)
+		record := state.Storage{Service: "cache", Type: "volume", Source: "cache", Target: "/data", Served: true}
+		c.Storage = c.Storage.Put(record.Key(), record)
+		if got := Warnings(c, redisWith(tc.next)); (len(got) > 0) != tc.warns {
+			t.Errorf("%s: the warnings are %q", name, got)
+		}
+	}
+}

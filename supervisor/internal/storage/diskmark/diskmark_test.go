@@ -54,8 +54,9 @@ func TestOnlyAnEarlierMarkIsARewind(t *testing.T) {
 			if m.Connected() == tc.rewound {
 				t.Errorf("before its report, the host may start containers: %t", m.Connected())
 			}
-			if err := m.markNow(t); err != nil || !m.Connected() || c.HeldByRewind("db") != tc.rewound {
-				t.Errorf("error %v, connected %t, held %t", err, m.Connected(), c.HeldByRewind("db"))
+			err := m.markNow(t)
+			if scale, _ := c.Scales.Get("db"); err != nil || !m.Connected() || (scale.Rewind.Host == "a") != tc.rewound {
+				t.Errorf("error %v, connected %t, rewind %+v", err, m.Connected(), scale.Rewind)
 			}
 		})
 	}

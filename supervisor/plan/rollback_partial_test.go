@@ -35,18 +35,24 @@ func (v *visited) onceReplaced(b behavior) func(state.Instance) behavior {
 	}
 }
 
-// failWithoutRollback plays a release whose rollback the version check rejects, and two minutes of its pause.
-func (v *visited) failWithoutRollback(services ...state.Service) {
+// withPassword gives the cache among the services a password.
+func withPassword(password string, services []state.Service) []state.Service {
+	services[0].Container.Command = []string{"redis-server", "--requirepass", password}
+	return services
+}
+
+// failWithStayingCache plays a failed release whose cache cannot go back, and the following two minutes.
+func (v *visited) failWithStayingCache(want state.ReleaseState, services ...state.Service) {
 	v.t.Helper()
-	v.rejectsRollbacks = true
-	if got, why := v.deploy(services...); got != state.ReleasePaused {
+	v.staying = "cache"
+	if got, why := v.deploy(services...); got != want {
 		v.t.Fatalf("the release is %s: %s", got, why)
 	}
-	for range 120 {
+	for range 150 {
 		v.step()
 	}
-	if !v.Rollout.Paused {
-		v.t.Error("the pause has ended")
+	if active, why := v.stands(v.Spec.Revision); want == state.ReleaseFailed && (active != state.ReleaseHealthy || v.Spec.Stays["cache"] == "") {
+		v.t.Errorf("the rollback is %s (%s), and %v stay", active, why, v.Spec.Stays)
 	}
 }
 
@@ -63,7 +69,7 @@ func (v *visited) wantOnly(service, hash string, want int) {
 	}
 }
 
-func TestBrokenSiteGoesBackAlone(t *testing.T) {
+func TestBrokenSiteGoesBackWithoutItsCache(t *testing.T) {
 	for name, tc := range map[string]struct {
 		new  behavior
 		edit func(*state.Service)
@@ -95,7 +101,7 @@ func TestBrokenSiteGoesBackAlone(t *testing.T) {
 				if tc.avoids {
 					v.startAvoiding()
 				}
-				v.failWithoutRollback(withCache("c2", next)...)
+				v.failWithStayingCache(state.ReleaseFailed, withCache("c2", next)...)
 				v.wantOnly("cache", "c2", 1)
 				if !tc.keepsOld {
 					began = v.now
@@ -106,51 +112,15 @@ func TestBrokenSiteGoesBackAlone(t *testing.T) {
 	}
 }
 
-// The old instances might not work with the new cache.
-func TestBurstOfErrorsBeforePauseTakesNothingBack(t *testing.T) {
-	v := visit(t, 1, withCache("c1", shop("web", "v1", 2))...)
+func TestRollbackPausesIfTheCacheHasANewPassword(t *testing.T) {
+	v := visit(t, 1, withPassword("old", withCache("c1", shop("web", "v1", 2)))...)
 	v.serve(30)
-	v.replaceAll(withCache("c2", shop("web", "v2", 2))...)
-	end := v.now.Add(3 * time.Second)
-	v.behave = func(i state.Instance) (b behavior) {
-		if isV2(i) && v.now.Before(end) {
-			b.errors = .3
-		}
-		return b
-	}
-	for second := range 60 {
-		if second == 3 {
-			v.must(state.PauseRollout{Revision: v.Spec.Revision})
-		}
-		v.step()
-		for i := range v.Of("web") {
-			if i.Phase == state.Ready && !isV2(i) {
-				t.Fatalf("%s serves again after %d s", i.Name, second)
-			}
-		}
-	}
+	v.behave = v.onceReplaced(behavior{errors: .3})
+	v.failWithStayingCache(state.ReleasePaused, withPassword("new", withCache("c2", shop("web", "v2", 2)))...)
+	v.wantOnly("web", "v2", 2)
 }
 
-func TestNewLeaderTakesBrokenSiteBack(t *testing.T) {
-	site := func(hash string) state.Service {
-		s := shop("web", hash, 4)
-		s.Placement.MaxPerHost = 5
-		return s
-	}
-	v := visit(t, 1, withCache("c1", site("v1"))...)
-	v.serve(30)
-	v.behave, v.rejectsRollbacks = v.onceReplaced(behavior{errors: 1}), true
-	v.deploy(withCache("c2", site("v2"))...)
-	// The previous leader has returned one instance to service, and the new one has no responses from before.
-	v.step()
-	clear(v.seconds)
-	for range 120 {
-		v.step()
-	}
-	v.wantOnly("web", "v1", 4)
-}
-
-func TestSiteWithBrokenRouteGoesBackAlone(t *testing.T) {
+func TestSiteWithBrokenRouteGoesBackWithoutItsCache(t *testing.T) {
 	v := visit(t, 1, withCache("c1", shop("web", "v1", 2))...)
 	checkout := v.ifNew(3600, behavior{errors: 1})
 	// The route is so quiet that the old instances are in reserve before its first failure.
@@ -159,11 +129,11 @@ func TestSiteWithBrokenRouteGoesBackAlone(t *testing.T) {
 		v.step()
 	}
 	began := v.now
-	v.failWithoutRollback(withCache("c2", shop("web", "v2", 2))...)
+	v.failWithStayingCache(state.ReleaseFailed, withCache("c2", shop("web", "v2", 2))...)
 	v.wantServing("v1", 2, began)
 }
 
-func TestEveryBrokenSiteGoesBackAlone(t *testing.T) {
+func TestAllSitesGoBackTogether(t *testing.T) {
 	sites := func(hash string) []state.Service {
 		return withCache("c"+hash, shop("admin", hash, 1), shop("blog", hash, 1), shop("web", hash, 2))
 	}
@@ -176,13 +146,13 @@ func TestEveryBrokenSiteGoesBackAlone(t *testing.T) {
 		}
 		return fail(i)
 	}
-	v.failWithoutRollback(sites("v2")...)
+	v.failWithStayingCache(state.ReleaseFailed, sites("v2")...)
 	v.wantOnly("admin", "v1", 1)
 	v.wantOnly("web", "v1", 2)
-	v.wantOnly("blog", "v2", 1)
+	v.wantOnly("blog", "v1", 1)
 }
 
-func TestServiceBehindProxyGoesBackAlone(t *testing.T) {
+func TestServiceBehindProxyGoesBackWithoutItsCache(t *testing.T) {
 	proxy := shop("proxy", "p1", 1)
 	proxy.DependsOn = []state.Dependency{{Service: "web"}}
 	v := visit(t, 1, append(withCache("c1"), proxy, web("v1", 2))...)
@@ -198,14 +168,14 @@ func TestServiceBehindProxyGoesBackAlone(t *testing.T) {
 	}
 	next := web("v2", 2)
 	next.Update.Monitor = time.Minute
-	v.failWithoutRollback(append(withCache("c2"), proxy, next)...)
+	v.failWithStayingCache(state.ReleaseFailed, append(withCache("c2"), proxy, next)...)
 	v.wantOnly("web", "v1", 2)
 }
 
 func TestReserveReplacesUnhealthyInstanceOfPausedRelease(t *testing.T) {
-	v := visit(t, 1, withCache("c1", shop("web", "v1", 1))...)
+	v := visit(t, 1, withPassword("old", withCache("c1", shop("web", "v1", 1)))...)
 	began := v.now
-	v.replaceAll(withCache("c2", shop("web", "v2", 1))...)
+	v.replaceAll(withPassword("new", withCache("c2", shop("web", "v2", 1)))...)
 	for i := range v.Of("web") {
 		if isV2(i) {
 			v.must(state.ReportHealth{ID: i.ID, Unhealthy: "status 500"})
@@ -216,46 +186,34 @@ func TestReserveReplacesUnhealthyInstanceOfPausedRelease(t *testing.T) {
 	v.wantServing("v1", 1, began)
 }
 
-// The release pauses for another reason, and its site works.
-func TestWorkingSiteStaysInPausedRelease(t *testing.T) {
-	newPassword := func(v *visited, i state.Instance) (b behavior) {
-		for cache := range v.Of("cache") {
-			if cache.Revision == "c2" && i.Revision == "v1" {
-				b.errors = 1
-			}
+func TestPauseReturnsReservesUnlessThePasswordHasChanged(t *testing.T) {
+	for password, want := range map[string]string{"old": "v1", "new": "v2"} {
+		v := visit(t, 1, withPassword("old", withCache("c1", shop("web", "v1", 2)))...)
+		v.replaceAll(withPassword(password, withCache("c2", shop("web", "v2", 2)))...)
+		v.must(state.PauseRollout{Revision: v.Spec.Revision})
+		for range 120 {
+			v.step()
 		}
-		return b
+		v.wantOnly("web", want, 2)
 	}
-	for name, behave := range map[string]func(*visited, state.Instance) behavior{
-		"no errors":        func(*visited, state.Instance) behavior { return behavior{} },
-		"a new password":   newPassword,
-		"without requests": func(v *visited, _ state.Instance) behavior { v.rate = 0; return behavior{} },
-		"slow, with a new password": func(v *visited, i state.Instance) behavior {
-			if p, _ := v.Progress.Get("web"); isV2(i) && p.Stage == state.StageMonitoring {
-				return behavior{slow: 1}
-			}
-			return newPassword(v, i)
-		},
-		"a later outage": func(v *visited, _ state.Instance) (b behavior) {
-			if r, _ := v.Releases.Get(state.ReleaseKey(v.Spec.Revision)); v.Rollout.Paused && v.now.Sub(r.Ended) > 10*time.Second {
-				b.errors = 1
-			}
-			return b
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			v := visit(t, 1, withCache("c1", shop("web", "v1", 2))...)
-			v.serve(30)
-			v.behave = func(i state.Instance) behavior { return behave(v, i) }
-			v.replaceAll(withCache("c2", shop("web", "v2", 2))...)
-			v.serve(3)
-			v.must(state.PauseRollout{Revision: v.Spec.Revision})
-			for range 120 {
-				v.step()
-			}
-			v.wantOnly("web", "v2", 2)
-		})
+}
+
+// The cache needs the memory that the site frees.
+func TestSiteGoesBackBeforeItsCache(t *testing.T) {
+	services := func(version string, cache int64, replicas int) []state.Service {
+		site := withMemory(web(version, replicas), 2)
+		site.DependsOn = []state.Dependency{{Service: "db"}}
+		return []state.Service{withMemory(statefulDB("d"+version), cache), site}
 	}
+	w := migrated(t, services("v1", 4, 1)...)
+	good := w.Spec.Revision
+	w.release(services("v2", 1, 3)...)
+	w.converge()
+	w.wantRunning("web", "v2:3")
+	w.rollBack(good, false)
+	w.converge()
+	w.wantRunning("web", "v1:1")
+	w.wantRunning("db", "dv1:1")
 }
 
 func TestRequestedPauseStartsNoOldInstance(t *testing.T) {
@@ -267,6 +225,6 @@ func TestRequestedPauseStartsNoOldInstance(t *testing.T) {
 	v := visit(t, 1, withCache("c1", site("v1"))...)
 	v.serve(30)
 	v.behave = v.ifNew(3600, behavior{errors: 1})
-	v.failWithoutRollback(withCache("c2", site("v2"))...)
+	v.failWithStayingCache(state.ReleasePaused, withCache("c2", site("v2"))...)
 	v.wantOnly("web", "v2", 1)
 }

@@ -1,0 +1,191 @@
+package plan_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/plan"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// sitesAndWorker returns shopAt with two sites and a worker.
+func sitesAndWorker(version string) []state.Service {
+	all := shopAt(version)
+	all[2].Container.Expose = []string{"80"}
+	admin, worker := all[2], web(version, 1)
+	admin.Name, worker.Name = "admin", "worker"
+	return append(all, admin, worker)
+}
+
+// loadedRollback returns a world whose rollback with data from v3 to v2 has just activated its revision.
+func loadedRollback(t *testing.T) *world {
+	w := migrated(t, sitesAndWorker("v2")...)
+	w.release(sitesAndWorker("v3")...)
+	w.finishRelease()
+	w.prepareRollback(0)
+	w.round()
+	w.reportLoaded()
+	w.round()
+	w.wantCode("v2")
+	return w
+}
+
+// serving returns the definitions of the instances that get a service's requests.
+func (w *world) serving(service string) (all []string) {
+	for i := range w.Replicas(service) {
+		if i.Phase == state.Ready && !w.IdlesUntilSwap(i) {
+			all = append(all, i.Revision)
+		}
+	}
+	return all
+}
+
+func (w *world) wantServed(want string, services ...string) {
+	w.t.Helper()
+	for _, name := range services {
+		if got := w.serving(name); !slices.Equal(got, []string{want, want}) {
+			w.t.Fatalf("%s is served by %v, want two of %s", name, got, want)
+		}
+	}
+}
+
+func TestSitesChangeTogetherWithTheSwap(t *testing.T) {
+	w := loadedRollback(t)
+	for i := range w.Of("worker") {
+		if left, isLimited := w.TimeBeforeSwap(i); i.Revision == "v3" && (i.Phase != state.Draining || !isLimited || left != state.DefaultStopGrace) {
+			t.Errorf("the replaced worker is %s, and has %s", i.Phase, left)
+		}
+	}
+	for i := range w.Of("web") {
+		if i.Revision == "v2" {
+			w.must(state.Observe{ID: i.ID, Phase: state.Ready})
+		}
+	}
+	w.round()
+	w.wantServed("v3", "web", "admin")
+	w.gone()
+	w.round()
+	// The earlier code of admin is still starting.
+	w.wantServed("v3", "web", "admin")
+	w.ready()
+	w.round()
+	w.wantServed("v2", "web", "admin")
+	if w.task().Committed {
+		t.Fatal("the swap is committed while the replaced code drains")
+	}
+	w.gone()
+	if w.round(); !w.task().Committed {
+		t.Errorf("the task is %+v", w.task())
+	}
+}
+
+func (w *world) cancel(service string) error {
+	k, err := plan.ChooseCancellation(w.Cluster, service, "a test")
+	if err != nil {
+		return err
+	}
+	next, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: []state.Command{k.Command}})
+	if err = errors.Join(errs...); err == nil {
+		w.must(k.Command)
+	} else if next.Tasks.Len() != w.Tasks.Len() {
+		w.t.Error("a rejected cancellation has ended a task")
+	}
+	return err
+}
+
+func TestRollbackCanBeCanceledUntilItsSwap(t *testing.T) {
+	for name, start := range map[string]func(*testing.T) *world{"loading": loadingRollback, "starting its code": loadedRollback} {
+		t.Run(name, func(t *testing.T) {
+			w := start(t)
+			if err := w.cancel("web"); err == nil {
+				t.Error("the rollback was canceled by the name of a service whose data it does not replace")
+			}
+			if err := w.cancel(""); err != nil {
+				t.Fatal(err)
+			}
+			w.converge()
+			w.wantNoRestore()
+			w.wantCode("v3")
+			w.wantServed("v3", "web")
+			if err := w.cancel(""); err == nil {
+				t.Error("a second cancellation has found something")
+			}
+		})
+	}
+	w := loadedRollback(t)
+	w.awaitCommit()
+	if err := w.cancel("db"); !errors.Is(err, state.ErrRefused) {
+		t.Errorf("a committed swap was canceled: %v", err)
+	}
+}
+
+func TestRepeatedRollbackFollowsTheFirst(t *testing.T) {
+	w := loadedRollback(t)
+	target, _ := w.Releases.Get(state.ReleaseKey(w.Spec.Revision))
+	id := w.task().Backup
+	expect := func(want bool, revision uint64, withData bool, backups ...string) {
+		t.Helper()
+		if got := plan.RepeatsRollback(w.Cluster, revision, withData, backups); got != want {
+			t.Errorf("to %d, with data %t and %v: repeated is %t", revision, withData, backups, got)
+		}
+	}
+	expect(true, 0, true)
+	expect(true, target.Back, true, id)
+	expect(false, target.Back, true, "db-other")
+	expect(false, target.Back+1, true)
+	expect(false, 0, false)
+
+	w.awaitCommit()
+	w.now = w.now.Add(time.Second)
+	w.finish("")
+	expect(true, 0, true, id)
+	w.finishRelease()
+	w.now = w.now.Add(24 * time.Hour)
+	expect(true, 0, true)
+	expect(true, target.Back, true)
+	expect(false, 0, true, id)
+	expect(true, target.Back, false)
+	expect(false, 0, false)
+
+	w.deployShop("v4")
+	expect(false, 0, true)
+	w.rollBack(0, false)
+	expect(true, 0, false)
+	expect(false, 0, true)
+	w.round()
+	w.failNew("v2", "no such column")
+	expect(false, 0, false)
+}
+
+func TestRepeatedRestoreIsRejectedForHalfAnHour(t *testing.T) {
+	w := migrated(t, shopAt("v2")...)
+	w.deployShop("v3")
+	var ids []string
+	for _, version := range []string{"v4", "v5"} {
+		w.release(shopAt(version)...)
+		ids = append(ids, w.startMigration(version))
+		w.finishRelease()
+	}
+	restore := func(id string) {
+		t.Helper()
+		w.must(state.BeginTask{Kind: state.TaskRestore, Service: "db", Host: "a", Backup: id, Once: true})
+		w.finish("")
+	}
+	isRepeated := func(id string) bool {
+		_, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: []state.Command{
+			state.BeginTask{Kind: state.TaskRestore, Service: "db", Host: "a", Backup: id, Once: true},
+		}})
+		return errors.Join(errs...) != nil
+	}
+	restore(ids[0])
+	if !isRepeated(ids[0]) || isRepeated(ids[1]) {
+		t.Error("only the same backup must be rejected")
+	}
+	restore(ids[1])
+	restore(ids[0])
+	if w.now = w.now.Add(31 * time.Minute); isRepeated(ids[0]) {
+		t.Error("a restore on a schedule is rejected")
+	}
+}
