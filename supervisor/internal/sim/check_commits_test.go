@@ -417,6 +417,10 @@ func (k *checker) placed(next state.Cluster, cmd state.Place) {
 		// Repairs during a release follow the last good revision.
 		good, _ := lastGood(next, s.Name)
 		scale.Desired, surge = mostDesired(next, s.Name), max(surge, good.Update.Parallelism)
+		if next.AwaitsSwap() {
+			// All replaced instances stop together, so all successors start before.
+			surge = max(surge, scale.Desired)
+		}
 		// Stateless predecessors may remain on a lost host, so the containers are checked instead.
 		s.Stateful = false
 	}

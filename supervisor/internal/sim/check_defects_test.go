@@ -72,13 +72,6 @@ func TestSimKnownDefects(t *testing.T) {
 
 func releaseDefects() map[string]defect {
 	return map[string]defect{
-		"no-repair-during-storage-change": {
-			"A crashed instance is not replaced while a release that makes its service stateless waits.",
-			inTurn(1, migratedProject().with(composeKeys{"services.web.volumes": "[/srv/uploads:/data]"}),
-				step{action: "deploy", n: 1, edit: composeKeys{"services.migrate.environment.RUNS_FOR": "10m", "services.web.volumes": ""}},
-				step{action: "crash", service: "web", after: 30 * time.Second},
-				step{action: "wait", after: 9 * time.Minute}),
-		},
 		"returning-host-binds-clients": {
 			"A host that returns from a partition binds sticky clients to its own instances, and the other hosts move those clients.",
 			inTurn(3, siteProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, sticky: {cookie: session}}"}),

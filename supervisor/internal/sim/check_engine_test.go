@@ -137,9 +137,17 @@ func (k *checker) stopping(h *simHost, d agenttest.Deed, sends, working bool) {
 		// It had exited and was restarted externally in the meantime.
 	case sends && waited < agent.ConfirmTimeout:
 		k.sim.violated("2 drain: %s is stopped, nginx still sends to %s, and its time is not up", i.ID, d.Container.Address)
-	case working && waited < agent.DrainTime(k.latest, i.Service):
+	case working && waited < drainTimeOf(k.latest, i):
 		k.sim.violated("2 drain: %s is stopped while it works on requests, and its time is not up", i.ID)
 	}
+}
+
+// drainTimeOf returns how long an instance that is leaving may finish its requests. A swap would discard their writes.
+func drainTimeOf(c state.Cluster, i state.Instance) time.Duration {
+	if limit, isAwaited := c.TimeBeforeSwap(i); isAwaited {
+		return min(limit, agent.DrainTime(c, i.Service))
+	}
+	return agent.DrainTime(c, i.Service)
 }
 
 // atRest checks the invariants of a settled cluster.

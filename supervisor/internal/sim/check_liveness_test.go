@@ -120,6 +120,7 @@ func (w *world) checkServices(seen observation) {
 		}
 		w.checkCount(seen, s)
 		w.checkRestart(seen.Cluster, s)
+		w.checkWayBack(seen, s)
 		if s.Autoscale != nil && s.Ingress != nil {
 			w.checkScaling(seen.Cluster, s)
 		}
@@ -275,7 +276,7 @@ func (w *world) checkCount(seen observation, s state.Service) {
 	case n.working < want && w.repairObstacle(seen, s) == "":
 		w.owe("missing-instance-replaced", subject, bound, detail)
 	case n.working < want && !s.Stateful && w.repairObstacle(seen, s) == storageIsChanging && w.hasRoom(c, s, nil):
-		w.watch("no-repair-during-storage-change", subject, bound, detail)
+		w.owe("repair-during-storage-change", subject, bound, detail)
 	case n.working > want && !exited && c.Rollout.Revision == 0:
 		w.owe("surplus-instance-removed", subject, promptly+bound, detail)
 	}

@@ -37,6 +37,8 @@ type past struct {
 	canaryBegan time.Time
 	// stoppedAt maps a service to the last time that an operator stopped it.
 	stoppedAt map[string]time.Time
+	// bestShare maps a site to its highest share of good responses since its release was paused or rolled back.
+	bestShare map[string]float64
 	// untried is the set of definitions that became healthy while their service was stopped, by service and hash.
 	untried map[[2]string]bool
 }
@@ -63,6 +65,7 @@ func newPast() past {
 		introduced: map[string]time.Time{}, completed: map[string]completedRun{}, placed: map[string]placementFacts{},
 		images: map[string]bool{}, projects: map[string]*projectFacts{}, stoppedAt: map[string]time.Time{},
 		migrated: map[schema]bool{}, firstUsed: map[string]uint64{}, untried: map[[2]string]bool{},
+		bestShare: map[string]float64{},
 	}
 }
 

@@ -46,6 +46,9 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 	}
 	for t := range before.Tasks.Values() {
 		finished, _ := cmd.(state.FinishTask)
+		if canceled, ok := cmd.(state.CancelTask); ok {
+			finished.ID = canceled.ID
+		}
 		// A restore test gives way to other work, and a recovery to the data of a lost host.
 		if now, _ := after.Tasks.Get(t.Service); now.ID != t.ID && finished.ID != t.ID && t.Kind != state.TaskDrill && now.Kind != state.TaskRecover {
 			w.fail("task-not-displaced", "%s ends the %s %s", short(cmd), t.Kind, t.ID)

@@ -83,16 +83,20 @@ func (r backupRunner) run(ctx context.Context) error {
 func (r backupRunner) carryOut(ctx context.Context, c state.Cluster, t state.Task) {
 	cmd := state.FinishTask{ID: t.ID, Service: t.Service}
 	var err error
-	switch t.Kind {
-	case state.TaskBackup:
+	if t.AfterMigration {
+		c, err = r.awaitMigration(ctx, t)
+	}
+	switch {
+	case err != nil:
+	case t.Kind == state.TaskBackup:
 		cmd.Record, err = r.backUp(ctx, c, t)
-	case state.TaskDrill:
+	case t.Kind == state.TaskDrill:
 		_, err = r.read(ctx, c, t)
-	case state.TaskRestore:
+	case t.Kind == state.TaskRestore:
 		err = r.restore(ctx, c, t)
-	case state.TaskPrune:
+	case t.Kind == state.TaskPrune:
 		cmd.Removed, err = r.prune(ctx, t)
-	case state.TaskRecover:
+	case t.Kind == state.TaskRecover:
 		err = r.recover(ctx, c, t)
 	}
 	if err != nil {
@@ -105,6 +109,19 @@ func (r backupRunner) carryOut(ctx context.Context, c state.Cluster, t state.Tas
 		err := r.cluster.Propose(ctx, cmd)
 		if err == nil || errors.Is(err, state.ErrRefused) || ctxtime.Sleep(ctx, time.Second) != nil {
 			return
+		}
+	}
+}
+
+// awaitMigration returns the state once a task waits for no migration.
+func (r backupRunner) awaitMigration(ctx context.Context, t state.Task) (state.Cluster, error) {
+	for {
+		c, _ := r.cluster.Current()
+		if waits, err := c.AwaitsMigration(t, r.cluster.Now()); !waits {
+			return c.For(t.Service), err
+		}
+		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
+			return c, err
 		}
 	}
 }

@@ -36,6 +36,7 @@ type dataModel struct {
 	writers map[string][]string
 	backups backupModel
 	targets targetModel
+	orders  orderModel
 	// switched is the set of databases that have changed their primary.
 	switched map[string]bool
 	archives map[chainKey]*chainFiles
@@ -403,6 +404,9 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 	case state.FinishTask:
 		d.finishTask(before, cmd.ID)
 		d.checkOffers()
+		d.countRestore(before, cmd)
+	case state.CancelTask:
+		d.finishTask(before, cmd.ID)
 	case state.Observe:
 		d.upgradeFiles(cmd)
 	}

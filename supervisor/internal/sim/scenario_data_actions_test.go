@@ -21,11 +21,34 @@ func ordersOf(n *node.Node) tasks.Orders {
 	return tasks.Orders{Runner: tasks.NewRunner(tasks.Options{Cluster: n.Cluster})}
 }
 
-// begin starts a task. If that is rejected, it tries again once the service has no other.
-func (d *dataModel) begin(o exchange.TaskOrder) (t state.Task, err error) {
+// begin starts a task on purpose. If the task replaces or moves data, it sometimes repeats the order by mistake.
+func (d *dataModel) begin(o exchange.TaskOrder) (state.Task, error) {
+	if !(state.Task{Kind: o.Kind, To: o.To}).ChangesLiveData() {
+		return d.order(o)
+	}
+	intended := o
+	intended.Again = true
+	if o.Kind == state.TaskRestore {
+		d.intendRestores(1)
+	}
+	t, err := d.order(intended)
+	if err == nil {
+		revision := d.w.state().For(t.Service).Spec.Revision
+		d.maybeRepeat(func() {
+			if d.w.state().For(t.Service).Spec.Revision == revision {
+				// A rejected order changes nothing, and the trace has the reason.
+				_, _ = d.order(o)
+			}
+		})
+	}
+	return t, err
+}
+
+// order starts a task. If that is rejected, it tries again once the service has no other.
+func (d *dataModel) order(o exchange.TaskOrder) (t state.Task, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	o.By, err = operator, errNoLeader
+	o.By, o.AfterMigration, err = operator, true, errNoLeader
 	if n := d.w.node(); n != nil {
 		if t, err = ordersOf(n).BeginTask(ctx, o); err != nil {
 			t, err = ordersOf(n).BeginWhenFree(ctx, o)

@@ -68,7 +68,8 @@ func attachData(w *world) hooks {
 			"rollback-with-data": func(st step) { d.rollBackWithData(uint64(st.n)) },
 			"move":               d.move, "recover": d.recoverHost, "switch": d.switchPrimary, "failover": d.failOver,
 			"boot-snapshot": func(st step) { d.bootSnapshot(notes, st) },
-			"clone":         d.clone, "restore-point": d.restorePoint, "lose-backup": d.loseBackup,
+			"rewind-volume": d.rewindVolume, "cancel": d.cancel,
+			"clone": d.clone, "restore-point": d.restorePoint, "lose-backup": d.loseBackup,
 			"unmount": d.unmount, "unmount-forget": d.whileMissing(d.forget), "unmount-move": d.whileMissing(d.move),
 			"unmount-backup": d.whileMissing(d.backUp), "unmount-restore": d.whileMissing(d.onBackup(state.TaskRestore)),
 		},
@@ -76,7 +77,7 @@ func attachData(w *world) hooks {
 			defer d.lock()()
 			host := d.hostOf(h)
 			p.Engine, p.HasFiles = storageEngine{p.Engine, host}, host.hasFiles
-			p.DiskMark = d.markFile(notes, h.name)
+			p.DiskMark, p.LacksWAL = d.markFile(notes, h.name), host.lacksWAL
 			p.Removal = append(p.Removal, host.removeProject)
 			p.Tasks = &tasks.Options{Containers: noScratches{}, Data: moveData{host}, Notes: filepath.Join(notes, h.name)}
 		},

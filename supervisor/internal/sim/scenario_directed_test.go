@@ -88,6 +88,8 @@ func directedScenarios() map[string]scenario {
 	maps.Copy(all, reserveScenarios(on, web))
 	maps.Copy(all, sharedStorageScenarios())
 	maps.Copy(all, rewindScenarios())
+	maps.Copy(all, wayBackScenarios())
+	maps.Copy(all, repeatScenarios())
 	maps.Copy(all, turnScenarios())
 	maps.Copy(all, hookScenarios(on))
 	maps.Copy(all, sickScenarios(on, web))

@@ -61,6 +61,9 @@ func (w *world) rollBack(st step) {
 	if st.n > 0 && uint64(st.n) < c.Spec.Revision {
 		revision = c.Spec.Revision - uint64(st.n)
 	}
+	if plan.RepeatsRollback(c, revision, false, nil) {
+		return
+	}
 	p, ok := w.chooseRollback(c, revision, false)
 	w.locked(func() {
 		if ok && revision == 0 && w.of(c).rolledBack[p.Target.Revision] {
@@ -81,6 +84,9 @@ func (w *world) chooseRollback(c state.Cluster, revision uint64, withData bool) 
 	p, err := plan.ChooseRollback(c, revision, withData, n.Cluster.Now())
 	if err == nil {
 		err = n.Releases.In(state.DeployTarget{Project: c.Scope()}).Reachable(context.Background(), p.Target.Revision)
+		if partial, isPossible := p.Without(c, err); isPossible {
+			p, err = partial, nil
+		}
 	}
 	if err != nil {
 		w.tracef("rollback to revision %d (with data: %v): %v", revision, withData, err)
@@ -90,11 +96,22 @@ func (w *world) chooseRollback(c state.Cluster, revision uint64, withData bool) 
 	return p, true
 }
 
-// rollBackWithData mirrors "rollback --with-data [REVISION]", which first checks that the backups can be restored.
+// rollBackWithData runs "rollback --with-data [REVISION]", and sometimes repeats it.
 func (d *dataModel) rollBackWithData(revision uint64) {
+	if d.requestRollback(revision, d.intendRestores) {
+		d.maybeRepeat(func() { d.requestRollback(revision, func(int) {}) })
+	}
+}
+
+// requestRollback mirrors the command, which first checks that the backups can be restored. It calls intend with
+// their number before it starts the rollback, and reports whether it has.
+func (d *dataModel) requestRollback(revision uint64, intend func(restores int)) bool {
 	var undone time.Time
 	var c state.Cluster
 	d.w.locked(func() { c, undone = d.w.latest, d.w.of(d.w.latest).undone })
+	if plan.RepeatsRollback(c, revision, true, nil) {
+		return false
+	}
 	if choices := plan.RollbackChoices(c); revision == 0 && len(choices) > 0 {
 		// The command lists them, and the operator names a revision.
 		revision = choices[len(choices)-1].Revision
@@ -102,7 +119,7 @@ func (d *dataModel) rollBackWithData(revision uint64) {
 	p, ok := d.w.chooseRollback(c, revision, true)
 	if !ok {
 		d.checkNothingToRollBack(c, revision)
-		return
+		return false
 	}
 	for _, b := range p.Backups {
 		if taken := d.takenAt(b.ID); revision == 0 && !taken.IsZero() && undone.Sub(taken) > backupAge {
@@ -115,13 +132,17 @@ func (d *dataModel) rollBackWithData(revision uint64) {
 			continue
 		}
 		if !d.complete(exchange.TaskOrder{Kind: state.TaskRestore, Service: b.Service, Backup: b.ID, To: state.RestoreCheck(p.Target.Revision)}) {
-			return
+			return false
 		}
 	}
 	// The API chooses again, because the data may have moved during the checks.
-	if p, ok = d.w.chooseRollback(d.w.state(), p.Target.Revision, true); ok && p.Command.Confirm == nil {
-		d.w.command(p.Start(d.w.state()))
+	if p, ok = d.w.chooseRollback(d.w.state(), p.Target.Revision, true); !ok || p.Command.Confirm != nil {
+		return false
 	}
+	intend(len(p.Backups))
+	err := d.w.propose(p.Start(d.w.state()))
+	d.w.tracef("rollback with data to revision %d: %v", p.Target.Revision, err)
+	return err == nil
 }
 
 func (d *dataModel) takenAt(id string) time.Time {
@@ -139,9 +160,13 @@ func (w *world) checkRejection(project string, began time.Time, err error) {
 	}
 }
 
-// breaking is the suffix of a migration's image after which only the application of the same release and
-// of later ones can start.
-const breaking = "-breaking"
+// The suffixes of a migration's image that earlier releases of the application cannot cope with.
+const (
+	// After breaking, they do not start.
+	breaking = "-breaking"
+	// After renaming, they start and fail every request.
+	renaming = "-renaming"
+)
 
 // breakingStep deploys a breaking migration, and rolls it back with data.
 func breakingStep(g *generator) step {
@@ -153,9 +178,12 @@ func breakingStep(g *generator) step {
 }
 
 // isTooOld reports whether a definition cannot start on the schema. The caller must hold the guard.
-func (w *world) isTooOld(s state.Service) bool {
+func (w *world) isTooOld(s state.Service) bool { return w.predates(s, breaking) }
+
+// predates reports whether the schema has a later migration of a kind than a definition. The caller must hold the guard.
+func (w *world) predates(s state.Service, kind string) bool {
 	for m := range w.migrated {
-		breaks := s.Name == "web" && m.job == "migrate" && strings.HasSuffix(m.image, breaking)
+		breaks := s.Name == "web" && m.job == "migrate" && strings.HasSuffix(m.image, kind)
 		if breaks && w.firstUsed[s.Container.Image] < w.firstUsed[m.image] {
 			return true
 		}
@@ -164,11 +192,11 @@ func (w *world) isTooOld(s state.Service) bool {
 }
 
 // blocksRestore reports whether a rollback with data has reason to stop the replaced instances of a service
-// without successors. The caller must hold the guard.
+// without successors. A worker's writes would be discarded, and no client waits for it. The caller must hold the guard.
 func (w *world) blocksRestore(c state.Cluster, s state.Service) bool {
 	began := w.of(c).releaseBegan
 	stuck := w.isTooOld(s) || !staysUp(s) || w.harmed.After(began) || time.Since(began) >= 2*time.Minute
-	return len(c.Rollout.Restores) > 0 && stuck
+	return len(c.Rollout.Restores) > 0 && (stuck || !c.Spec.AnswersRequests(s.Name))
 }
 
 func attachSchema(w *world) hooks {

@@ -24,6 +24,8 @@ type scenario struct {
 	hurried bool
 	// large makes each step of a backup or a restore take several seconds.
 	large bool
+	// repeats makes the operator repeat every destructive command, instead of half of them.
+	repeats bool
 	// pooled provides a cloud for x-supervisor.host_pool.
 	pooled bool
 }

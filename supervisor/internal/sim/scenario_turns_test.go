@@ -12,8 +12,12 @@ func turnScenarios() map[string]scenario {
 	midMigration := func(action string) step {
 		return step{action: action, service: "db", during: migrationKind, after: 5 * time.Second}
 	}
+	queued := midMigration("backup")
+	queued.background = true
 	return map[string]scenario{
-		"backup during a migration":           inTurn(1, project, migrate, midMigration("backup")),
+		"backup during a migration": inTurn(1, project, migrate, midMigration("backup")),
+		"backup during a migration whose host is lost": inTurn(3, project.with(composeKeys{"services.migrate.deploy.placement.constraints": "[node.hostname==c]",
+			"services.db.deploy.placement.constraints": "[node.hostname==a]"}), migrate, queued, step{action: "lose-host", host: 2, after: time.Second}),
 		"restore during a migration":          inTurn(1, project, migrate, midMigration("restore")),
 		"restore of files during a migration": inTurn(1, ofFiles, migrate, midMigration("restore")),
 	}
