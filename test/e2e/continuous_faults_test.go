@@ -22,15 +22,15 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-func (a *archived) awaitProblem(key problems.Key) {
-	a.t.Helper()
+func (s *site) awaitProblem(key problems.Key) {
+	s.t.Helper()
 	// An archive is reported as failing after 90 seconds.
-	a.eventually("the problem "+string(key), func() string {
-		s, err := a.Client.Status(a.ctx)
-		if err == nil && slices.ContainsFunc(s.Problems, func(p problems.Problem) bool { return p.Key == key }) {
+	s.eventually("the problem "+string(key), func() string {
+		status, err := s.Client.Status(s.ctx)
+		if err == nil && slices.ContainsFunc(status.Problems, func(p problems.Problem) bool { return p.Key == key }) {
 			return ""
 		}
-		return fmt.Sprint(s.Problems, err)
+		return fmt.Sprint(status.Problems, err)
 	}, wait.Within(slowTimer))
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/engine/registrytest"
+	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -70,7 +71,8 @@ volumes: {guarded: {}}
 	s.event(state.EventReleaseHealthy, "revision 1")
 	old := s.soleInstance(s.name, state.Ready)
 	s.lightLoad(demo.LoadOptions{Open: true, Rate: 40, Fresh: 0.5})
-	s.deploys(file(`FAIL: "1"`, "5m", `--appendonly, "yes"`), 1, "guarded-cache would lose the keys")
+	s.deploys(file(`FAIL: "1"`, "5m", `--appendonly, "yes"`), 1, "guarded-cache was not rolled back: guarded-cache would lose the keys")
+	s.awaitProblem(problems.RollbackPartial)
 	s.eventually("only the old instance is left", func() string {
 		for _, i := range s.instances() {
 			if i.Service == s.name && (i.ID != old.ID || i.Phase != state.Ready) {

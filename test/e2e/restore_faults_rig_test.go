@@ -148,10 +148,12 @@ func (s orderShop) count(table string) int {
 }
 
 // order places an order, and returns "" or why it was not acknowledged.
-func (s orderShop) order() string {
+func (s orderShop) order() string { return s.orderNumber(0) }
+
+func (s orderShop) orderNumber(n int) string {
 	ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.Public+"/order", nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, fmt.Sprintf("http://%s/order?n=%d", s.Public, n), nil)
 	if err != nil {
 		return err.Error()
 	}
@@ -172,19 +174,27 @@ func (s orderShop) order() string {
 type orderTally struct {
 	acknowledged, failed int
 	down                 time.Duration
+	// longestGap is the longest time without a good response.
+	longestGap time.Duration
+	// placed maps the number of each acknowledged order to the time of its request.
+	placed map[int]time.Time
 }
 
 // keepOrdering places orders, with a pause after each, until stop is called.
 func (s orderShop) keepOrdering(pause time.Duration) (stop func() orderTally) {
 	ctx, cancel := context.WithCancel(s.ctx)
-	var tally orderTally
+	tally := orderTally{placed: map[int]time.Time{}}
 	var customer sync.WaitGroup
 	customer.Go(func() {
 		var firstFailure time.Time
-		for ctxtime.Sleep(ctx, pause) == nil {
+		lastGood := time.Now()
+		for n := 1; ctxtime.Sleep(ctx, pause) == nil; n++ {
 			began := time.Now()
-			if s.order() == "" {
+			why := s.orderNumber(n)
+			tally.longestGap = max(tally.longestGap, time.Since(lastGood))
+			if why == "" {
 				tally.acknowledged++
+				tally.placed[n], lastGood = began, time.Now()
 				continue
 			}
 			if tally.failed == 0 {

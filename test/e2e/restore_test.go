@@ -204,6 +204,11 @@ func TestRepeatedRestoreRestoresOnce(t *testing.T) {
 	if copies := s.sql("db", "SELECT count(*) FROM pg_database WHERE datname LIKE '%before%'"); copies != "1" {
 		t.Errorf("the data was replaced %s times", copies)
 	}
+	s.sql("db", "INSERT INTO t VALUES ('later')")
+	s.run("", 0, []string{"already done"}, "backup", "restore", id, "--yes")
+	s.has("(good) (later)")
+	s.run("", 0, nil, "backup", "restore", id, "--yes", "--again")
+	s.has("(good)")
 }
 
 // TestDatabaseInsideRestoredFiles has a database whose directory is in another service's backup.

@@ -301,3 +301,30 @@ func TestSingleHostWithoutKeys(t *testing.T) {
 	a.awaitBase(time.Time{})
 	a.runs(0, "replayed the WAL", "backup", "verify", a.db, "--at", "latest")
 }
+
+func TestOnlyAVolumeGoesBack(t *testing.T) {
+	testenv.Release(t)
+	t.Parallel()
+	a := newArchived(t, "rewound").start(t, "continuous: true, verify: never")
+	const rows = "SELECT string_agg(day, ' ') FROM t"
+	a.sql("CREATE TABLE t (day text); INSERT INTO t VALUES ('sunday')")
+	a.awaitBase(time.Time{})
+	volume, snapshot := a.powerOff()[0], t.TempDir()
+	a.replaceDir(snapshot, volume)
+	a.check(a.Start(a.ctx))
+	a.awaitSQL(rows, "sunday")
+	a.sql("INSERT INTO t VALUES ('monday')")
+	a.awaitArchived(a.nextSecond())
+
+	a.powerOff()
+	a.replaceDir(volume, snapshot)
+	a.check(a.Start(a.ctx))
+	a.awaitProblem(problems.DataRewound)
+	a.runs(0, "of writes, run supervisord backup restore "+a.db+" --at latest", "status")
+	control := filepath.Join("global", "pg_control")
+	if out, err := exec.CommandContext(a.ctx, "cmp", filepath.Join(volume, control), filepath.Join(snapshot, control)).CombinedOutput(); err != nil {
+		t.Errorf("a server has started on the older data: %v: %s", err, out)
+	}
+	a.runs(0, "replayed the WAL", "backup", "restore", a.db, "--at", "latest", "--yes")
+	a.awaitSQL(rows, "sunday monday")
+}
