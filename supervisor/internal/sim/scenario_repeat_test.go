@@ -94,7 +94,8 @@ func repeatScenarios() map[string]scenario {
 	} {
 		sc.repeats = true
 		all["repeated "+name] = sc
-		sc.large = false
+		// Another seed gives the repetition another delay.
+		sc.large, sc.seed = false, 2
 		all["repeated quick "+name] = sc
 	}
 	return all

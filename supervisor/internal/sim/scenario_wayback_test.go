@@ -110,10 +110,13 @@ func wayBackScenarios() map[string]scenario {
 	working = working.with(composeKeys{"services.worker.stop_grace_period": "5m", "services.worker.environment.STOPS_IN": "90s"})
 	rename := webImage("web:2").with(composeKeys{"services.worker.image": "worker:2", "services.migrate.image": "migrate:2" + renaming})
 
-	full := inTurn(1, cached.with(composeKeys{"services.cache." + keyMemory: "512M"}),
-		deployOf(webImage("web:2-errors").with(composeKeys{"services.cache." + keyMemory: "128M", "services.web." + keyReplicas: "4"})),
+	full := inTurn(1, cached.with(composeKeys{"services.cache." + keyMemory: "1024M", "services.web." + keyReplicas: "2"}),
+		deployOf(composeKeys{
+			"services.web.image": "web:2-errors", "services.web." + keyMemory: "512M",
+			"services.cache." + keyMemory: "128M", "services.cache.environment.MAXMEMORY": "64M",
+		}),
 		step{action: "rollback"})
-	full.hosts[0].spareMiB = 0
+	full.hosts[0].spareMiB = 512
 
 	return map[string]scenario{
 		"broken site with a cache that cannot go back": underLoad(inTurn(1, cached,
