@@ -15,7 +15,9 @@ const (
 	blockersEvery = time.Second
 	// idleBlockersAfter is the number of attempts after which idle sessions are closed too, which may hold LOCK TABLES.
 	idleBlockersAfter = 2
-	maxNamedBlockers  = 10
+	// unknownBlockersAfter is the number after which the transactions of sessions without a default database follow.
+	unknownBlockersAfter = 4
+	maxNamedBlockers     = 10
 )
 
 // closeBlockers closes the sessions that keep the swap of a restore waiting for a lock, until stop is called. All
@@ -29,7 +31,7 @@ func (m *mysql) closeBlockers(ctx context.Context, into string, moves []myMove) 
 		// The swap's client holds the lock of the claim.
 		outside := &mysql{tools: m.tools}
 		for attempt := 0; ctxtime.Sleep(ctx, blockersEvery) == nil; attempt++ {
-			blockers, err := myRows[[3]string](ctx, outside, myBlockers(into, moves, attempt >= idleBlockersAfter))
+			blockers, err := myRows[[3]string](ctx, outside, myBlockers(into, moves, attempt))
 			for _, b := range blockers {
 				// The swap may finish before the response arrives.
 				if _, killErr := outside.sql(context.WithoutCancel(ctx), "", "KILL "+b[0]+";"); killErr == nil {
@@ -60,8 +62,8 @@ func (m *mysql) closeBlockers(ctx context.Context, into string, moves []myMove) 
 }
 
 // myBlockers returns a query for the ID, user and host of the sessions that may hold a lock that the swap waits for.
-// The server does not report the owner of a metadata lock by default. Sessions of other databases are never included.
-func myBlockers(into string, moves []myMove, includesIdle bool) string {
+// The server does not report the owner of a metadata lock by default. Sessions with another default database are never included.
+func myBlockers(into string, moves []myMove, attempt int) string {
 	var live []string
 	for _, move := range moves {
 		live = append(live, quoteMy(move.Live))
@@ -74,6 +76,6 @@ func myBlockers(into string, moves []myMove, includesIdle bool) string {
 SELECT JSON_ARRAY(CONCAT(ID), USER, HOST) FROM information_schema.PROCESSLIST
 WHERE @blocked AND ID NOT IN (CONNECTION_ID(), IS_USED_LOCK(%[1]s)) AND NOT %[2]s
 	AND COMMAND IN ('Sleep', 'Query', 'Execute', 'Fetch') AND USER NOT IN ('system user', 'event_scheduler')
-	AND (DB IN (%[4]s) AND (%[5]t OR COMMAND <> 'Sleep' OR %[3]s) OR DB IS NULL AND %[3]s);`,
-		myClaimName(into), waits, inTransaction, strings.Join(live, ", "), includesIdle)
+	AND (DB IN (%[4]s) AND (%[5]t OR COMMAND <> 'Sleep' OR %[3]s) OR %[6]t AND DB IS NULL AND %[3]s);`,
+		myClaimName(into), waits, inTransaction, strings.Join(live, ", "), attempt >= idleBlockersAfter, attempt >= unknownBlockersAfter)
 }

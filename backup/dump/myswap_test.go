@@ -26,7 +26,12 @@ func TestMariaDBSwapClosesTheSessionsThatBlockIt(t *testing.T) {
 			s.set(2)
 			b.load(t, s.engine(t), into)
 			client(t, s.db, session.statements+" DO GET_LOCK('blocker', 0);", append([]string{s.db.Client, "-uroot"}, session.argv...)...)
-			client(t, s.db, "BEGIN; SELECT COUNT(*) FROM innodb_table_stats; DO GET_LOCK('bystander', 0);", s.db.Client, "-uroot", "mysql")
+			bystander := []string{s.db.Client, "-uroot"}
+			if session.argv == nil {
+				// Nothing else distinguishes the two sessions.
+				bystander = append(bystander, "mysql")
+			}
+			client(t, s.db, "BEGIN; SELECT COUNT(*) FROM mysql.innodb_table_stats; DO GET_LOCK('bystander', 0);", bystander...)
 			connected := func() string { return mySQL(s.db, "SELECT IS_FREE_LOCK('blocker'), IS_FREE_LOCK('bystander')") }
 			awaitOutput(t, "0\t0", connected)
 			id := mySQL(s.db, "SELECT IS_USED_LOCK('blocker')")

@@ -14,6 +14,9 @@ import (
 // standbyReportDelay is the time in which a standby reports its position once its primary is gone.
 const standbyReportDelay = 5 * time.Second
 
+// suspectedFor is how long after a host's disk has gone back in time a doubt about its data holds a primary.
+const suspectedFor = 5 * time.Minute
+
 var errRewound = errors.New("its data has gone back in time")
 
 // awaitStandbyPosition delays the start of a primary on a host that may have been booted from a snapshot,
@@ -25,10 +28,11 @@ func (a *Agent) awaitStandbyPosition(ctx context.Context, c state.Cluster, i sta
 	return ctxtime.Sleep(ctx, standbyReportDelay)
 }
 
-// isSuspected reports whether the host's disk has gone back in time since a primary last ran.
+// isSuspected reports whether the host's disk has just been found to have gone back in time.
 func (a *Agent) isSuspected(c state.Cluster, i state.Instance) bool {
 	scale, _ := c.Scales.Get(i.Service)
-	return i.Role == state.RoleServing && scale.Rewind.Host == a.Host && c.Supports(stateformat.Throughput)
+	isRecent := scale.Rewind.Host == a.Host && a.Now().Sub(scale.Rewind.Since) < suspectedFor
+	return i.Role == state.RoleServing && isRecent && c.Supports(stateformat.Throughput)
 }
 
 // findRewind reports whether the data in a primary's container lacks WAL that its archive or its standby has, and

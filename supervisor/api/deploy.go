@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -115,7 +116,7 @@ func (v view) release(r state.Release) Release {
 	out := Release{
 		Revision: r.Revision, At: r.At, By: r.By, Change: r.Change, State: r.State, Why: suggest.In(v.Scope(), r.Why), Ended: r.Ended,
 		Back: r.Back, InForce: r.Revision == v.Spec.Revision, Images: map[string]string{}, Rollback: v.preparedRollback(r.Rollback),
-		Stays: r.Spec.Stays,
+		Stays: v.newStays(r),
 	}
 	if out.InForce {
 		out.Services, out.Progress = releaseServices(v.Cluster), v.releaseProgress()
@@ -237,4 +238,12 @@ func (s *server) deploy(r *http.Request) (any, error) {
 	d.Variables = change.Variables
 	d.Files = change.Files
 	return d, nil
+}
+
+// newStays returns the services that a release has left as they were, unless the revision that it restores had that definition.
+func (v view) newStays(r state.Release) map[string]string {
+	target, _ := v.Releases.Get(state.ReleaseKey(r.Back))
+	stays := maps.Clone(r.Spec.Stays)
+	maps.DeleteFunc(stays, func(name, _ string) bool { return target.Spec.Services[name].Hash == r.Spec.Services[name].Hash })
+	return stays
 }

@@ -109,8 +109,8 @@ func (r *round) reinstate(s state.Service, want int) {
 	}
 }
 
-// changesLoginFor reports whether the release changes the credentials of a service's stateful dependency, which
-// the service's old instances then lack.
+// changesLoginFor reports whether the release changes the credentials or the port of a service's stateful
+// dependency, which the service's old instances then lack.
 func changesLoginFor(c state.Cluster, s state.Service) bool {
 	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
 	return slices.ContainsFunc(dependencies(c.Spec, s.Name), func(name string) bool {

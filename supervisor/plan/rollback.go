@@ -46,6 +46,10 @@ func (p Rollback) Without(c state.Cluster, obstacle error) (Rollback, bool) {
 		return p, false
 	}
 	for _, name := range slices.Sorted(maps.Keys(partial.Stays)) {
+		// The replaced code must not write to the restored data.
+		if len(p.Backups) > 0 && c.Spec.Services[name].Database == nil {
+			return p, false
+		}
 		// Restored files need the server that has written them.
 		if slices.ContainsFunc(p.Backups, func(b state.BackupRecord) bool { return b.Service == name && state.IsStorageEngine(b.Engine) }) {
 			return p, false

@@ -228,3 +228,17 @@ func TestRequestedPauseStartsNoOldInstance(t *testing.T) {
 	v.failWithStayingCache(state.ReleasePaused, withCache("c2", site("v2"))...)
 	v.wantOnly("web", "v2", 1)
 }
+
+func TestPauseKeepsTheSiteThatHasTheCachesNewPort(t *testing.T) {
+	onPort := func(port string, services []state.Service) []state.Service {
+		services[0].Container.Command = []string{"redis-server", "--port", port}
+		return services
+	}
+	v := visit(t, 1, onPort("6379", withCache("c1", shop("web", "v1", 2)))...)
+	v.replaceAll(onPort("6380", withCache("c2", shop("web", "v2", 2)))...)
+	v.must(state.PauseRollout{Revision: v.Spec.Revision})
+	for range 120 {
+		v.step()
+	}
+	v.wantOnly("web", "v2", 2)
+}

@@ -120,7 +120,7 @@ func (r *round) stopForRestore(outdated []state.Instance) string {
 		switch {
 		case !i.Active() && i.Phase != state.Parked, i.Role == state.RoleJob, c.ServesUntilSwap(owner):
 		case s.Database != nil || s.Backup.OfDatabase(), i.Phase == state.Starting && worksOnData(c, i):
-		case isDefined(i) && (isWorker || rollbackIsStuck(r.draft, s)), !slices.ContainsFunc(outdated, isDefined):
+		case isDefined(i) && ((isWorker && !r.successorsAreComing(s)) || rollbackIsStuck(r.draft, s)), !slices.ContainsFunc(outdated, isDefined):
 			r.do(state.Drain{ID: i.ID, Why: why}, "data is restored")
 		}
 	}
@@ -152,13 +152,25 @@ func (r *round) successorsAreComing(s state.Service) bool {
 			}
 		}
 	}
+	return missing > 0 && r.findsRoom(s) && !slices.ContainsFunc(r.Cluster.Rollout.Services, r.isDownForRoom)
+}
+
+func (r *round) findsRoom(s state.Service) bool {
 	host, _ := r.choose(s)
-	return missing > 0 && (host != "" || r.roomComing(s) != "")
+	return host != "" || r.roomComing(s) != ""
+}
+
+// isDownForRoom reports whether a stateful service has stopped, and its successor waits for capacity. It has the
+// first claim on any that is free.
+func (r *round) isDownForRoom(name string) bool {
+	s := r.Cluster.Spec.Services[name]
+	scale, _ := r.Cluster.Scales.Get(name)
+	return s.Stateful && !s.Once() && scale.Wanted() > 0 && r.count(s).active == 0 && !r.findsRoom(s)
 }
 
 // servingUntilSwap returns the instances of a service that keep their clients until a rollback's swap.
 func servingUntilSwap(c state.Cluster, service string) []state.Instance {
-	if !c.AwaitsSwap() {
+	if len(c.Rollout.Restores) == 0 {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Collect(c.Replicas(service)), func(i state.Instance) bool { return !c.ServesUntilSwap(i) })

@@ -167,7 +167,8 @@ func TestRollbackStopsReplacedCodeOnlyIfItIsStuck(t *testing.T) {
 		s.Rollout.Failed = map[string]int{"db": 1}
 	}
 	expect("it advances", "")
-	expect("a worker", "Drain", func(s *scene) { s.Web.Ingress = nil })
+	expect("a worker whose successor is coming", "", func(s *scene) { s.Web.Ingress = nil })
+	expect("a stop-first worker", "Drain", func(s *scene) { s.Web.Ingress, s.Web.Update.StopFirst = nil, true })
 	expect("it is stuck", "Drain", stuck)
 	expect("parked", "Drain", stuck, func(s *scene) {
 		s.Web1.Phase = state.Parked

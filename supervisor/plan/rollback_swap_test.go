@@ -2,7 +2,9 @@ package plan_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +55,12 @@ func (w *world) wantServed(want string, services ...string) {
 
 func TestSitesChangeTogetherWithTheSwap(t *testing.T) {
 	w := loadedRollback(t)
+	for i := range w.Of("worker") {
+		if i.Revision == "v2" {
+			w.must(state.Observe{ID: i.ID, Phase: state.Ready})
+		}
+	}
+	w.round()
 	for i := range w.Of("worker") {
 		if left, isLimited := w.TimeBeforeSwap(i); i.Revision == "v3" && (i.Phase != state.Draining || !isLimited || left != state.DefaultStopGrace) {
 			t.Errorf("the replaced worker is %s, and has %s", i.Phase, left)
@@ -187,5 +195,124 @@ func TestRepeatedRestoreIsRejectedForHalfAnHour(t *testing.T) {
 	restore(ids[0])
 	if w.now = w.now.Add(31 * time.Minute); isRepeated(ids[0]) {
 		t.Error("a restore on a schedule is rejected")
+	}
+}
+
+// pauseOnceReplaced releases v3 of a site with four instances, and pauses it once at most left instances of v2 serve.
+func pauseOnceReplaced(t *testing.T, left int) *world {
+	at := func(version string) []state.Service {
+		all := sitesAndWorker(version)
+		all[2].Replicas = 4
+		return all
+	}
+	w := migrated(t, at("v2")...)
+	w.release(at("v3")...)
+	for n := 0; strings.Count(fmt.Sprint(w.serving("web")), "v2") > left; n++ {
+		if w.round(); w.Tasks.Len() > 0 {
+			w.finish("")
+		}
+		w.complete("migrate")
+		w.ready()
+		if w.gone(); n == 50 {
+			t.Fatal("the release does not advance")
+		}
+	}
+	w.must(state.PauseRollout{Revision: w.Spec.Revision})
+	w.passMinutes(3)
+	w.prepareRollback(0)
+	w.round()
+	w.reportLoaded()
+	w.round()
+	return w
+}
+
+func (w *world) passMinutes(n int) {
+	for range n {
+		w.round()
+		w.ready()
+		w.gone()
+		w.now = w.now.Add(time.Minute)
+	}
+}
+
+func TestEarlierCodeThatServesKeepsItsClientsUntilTheSwap(t *testing.T) {
+	w := pauseOnceReplaced(t, 3)
+	if got := fmt.Sprint(w.serving("web")); strings.Count(got, "v2") != 3 {
+		t.Errorf("web is served by %s", got)
+	}
+}
+
+func TestCanceledSwapKeepsTheCodeThatFitsTheData(t *testing.T) {
+	w := pauseOnceReplaced(t, 0)
+	w.ready()
+	if err := w.cancel(""); err != nil {
+		t.Fatal(err)
+	}
+	w.passMinutes(5)
+	if got := w.serving("web"); !slices.Equal(got, slices.Repeat([]string{"v3"}, 4)) {
+		t.Errorf("web is served by %v", got)
+	}
+}
+
+func TestWorkerRunsUntilItsSuccessorIsReady(t *testing.T) {
+	w := loadedRollback(t)
+	w.gone()
+	if w.round(); w.Working("worker") == 0 {
+		t.Error("no worker runs, although the site may call it")
+	}
+}
+
+func TestOnlyADatabaseStaysInARollbackWithData(t *testing.T) {
+	w := migrated(t, sitesAndWorker("v2")...)
+	w.release(sitesAndWorker("v3")...)
+	w.finishRelease()
+	p, err := plan.ChooseRollback(w.Cluster, 0, true, w.now)
+	obstacle := &state.PartialRollbackError{Stays: map[string]string{"worker": "its image is missing"}, ChangesOthers: true}
+	if _, isPossible := p.Without(w.Cluster, obstacle); isPossible || err != nil {
+		t.Errorf("the replaced worker would write to the restored data: %v", err)
+	}
+}
+
+func TestChangedCacheDoesNotHoldUpTheSwap(t *testing.T) {
+	behind := func(edit func(store *state.Service)) func(string, *state.Service, *state.Service) []state.Service {
+		return func(version string, _, cache *state.Service) []state.Service {
+			store := web("s"+version, 1)
+			store.Name, cache.DependsOn = "store", []state.Dependency{{Service: "store"}}
+			edit(&store)
+			return []state.Service{store}
+		}
+	}
+	for name, edit := range map[string]func(version string, site, cache *state.Service) (more []state.Service){
+		"it needs the site's memory": func(version string, site, cache *state.Service) []state.Service {
+			*site, *cache = withMemory(*site, 2), withMemory(*cache, map[string]int64{"v2": 4, "v3": 1}[version])
+			site.Replicas = map[string]int{"v2": 1, "v3": 3}[version]
+			return nil
+		},
+		"it depends on a stateful service":   behind(func(store *state.Service) { store.Stateful = true }),
+		"it depends on a stop-first service": behind(func(store *state.Service) { store.Update.StopFirst = true }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			at := func(version string) []state.Service {
+				all, cache := shopAt(version), statefulDB("c"+version)
+				all[2].Container.Expose = []string{"80"}
+				cache.Name, cache.Database, cache.Container.Mounts = "cache", &state.Database{}, nil
+				more := edit(version, &all[2], &cache)
+				return append(append(all, cache), more...)
+			}
+			w := migrated(t, at("v2")...)
+			w.release(at("v3")...)
+			w.finishRelease()
+			w.prepareRollback(0)
+			w.round()
+			w.reportLoaded()
+			for n := 0; !w.task().Committed; n++ {
+				if n == 15 {
+					t.Fatalf("the swap waits: %v", w.round())
+				}
+				w.round()
+				w.ready()
+				w.gone()
+			}
+		})
 	}
 }

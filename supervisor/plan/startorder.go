@@ -40,7 +40,8 @@ func (r *round) awaitsDependencies(s state.Service) string {
 		if (urgent && seamless) || (undoes && r.waits[name] != "") || goesBackFirst(r.Cluster, s, name) {
 			continue
 		}
-		if r.updating(d) {
+		// A dependency that serves until a swap is replaced last.
+		if r.updating(d) && len(servingUntilSwap(r.Cluster, name)) == 0 {
 			return "waiting for " + name + " to be updated first"
 		}
 	}

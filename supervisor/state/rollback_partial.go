@@ -125,14 +125,14 @@ func (c Cluster) hasFilesOfStaying(r Release) bool {
 	return false
 }
 
-// ChangesLogin reports whether a service seems to expect other credentials from its clients in two specs.
+// ChangesLogin reports whether a service seems to need other credentials or connection settings from its clients in two specs.
 func ChangesLogin(a, b Spec, service string) bool {
 	return !slices.Equal(a.loginOf(service), b.loginOf(service))
 }
 
-var loginSetting = regexp.MustCompile(`(?i)pass|secret|auth|acl|user`)
+var loginSetting = regexp.MustCompile(`(?i)pass|secret|auth|acl|user|port\b|tls|ssl|socket|bind|listen`)
 
-// loginOf returns the variables, flags, lines of files and secrets of a service whose names suggest credentials.
+// loginOf returns the variables, flags, lines of files and secrets of a service whose names suggest a login.
 func (s Spec) loginOf(service string) (settings []string) {
 	k := s.Services[service].Container
 	add := func(name, value string) {

@@ -14,8 +14,11 @@ import (
 const swapDrain = time.Second
 
 // AwaitsSwap reports whether the view's project is in a rollback that has yet to replace its data.
-func (c Cluster) AwaitsSwap() bool {
-	return len(c.Rollout.Restores) > 0 && c.Rollout.Active() && c.Supports(stateformat.Throughput)
+func (c Cluster) AwaitsSwap() bool { return c.hasPendingSwap() && c.Rollout.Active() }
+
+// hasPendingSwap is AwaitsSwap for a rollback that may also be paused.
+func (c Cluster) hasPendingSwap() bool {
+	return len(c.Rollout.Restores) > 0 && c.Supports(stateformat.Throughput)
 }
 
 // AnswersRequests reports whether a service declares a site or a port, or is a dependency of another service.
@@ -34,19 +37,23 @@ func (s Spec) AnswersRequests(service string) bool {
 
 // ServesUntilSwap reports whether an instance has replaced code that keeps its clients until a rollback's swap.
 func (c Cluster) ServesUntilSwap(i Instance) bool {
-	if c = c.For(i.Service); !c.AwaitsSwap() {
+	if c = c.For(i.Service); !c.hasPendingSwap() {
 		return false
 	}
 	s, defined := c.Spec.Services[i.Service]
 	scale, _ := c.Scales.Get(i.Service)
 	isReplaced := defined && i.Revision != s.Hash && !i.IsAdopted() && i.Owner == "" && scale.Wanted() > 0
-	works := i.Phase == Ready && i.Role == RoleServing && i.Unhealthy == "" && !c.OnLostHost(i)
+	works := i.Phase == Ready && i.Role == RoleServing && i.Unhealthy == "" && i.Avoided == "" && !c.OnLostHost(i)
 	return isReplaced && works && !s.isDatabase() && c.Spec.AnswersRequests(s.Name)
 }
 
-// IdlesUntilSwap reports whether an instance has the earlier code, and gets no requests until a rollback's swap.
+// IdlesUntilSwap reports whether a rollback has started an instance that gets no requests until the swap.
+// An instance of the earlier code that the replaced release had left running keeps its clients.
 func (c Cluster) IdlesUntilSwap(i Instance) bool {
-	if c = c.For(i.Service); !c.AwaitsSwap() || i.Revision != c.Spec.Services[i.Service].Hash {
+	if c = c.For(i.Service); !c.hasPendingSwap() || i.Revision != c.Spec.Services[i.Service].Hash {
+		return false
+	}
+	if i.PlacedAt.Before(c.Rollout.Began) {
 		return false
 	}
 	return slices.ContainsFunc(slices.Collect(c.Replicas(i.Service)), c.ServesUntilSwap)

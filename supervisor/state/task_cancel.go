@@ -38,7 +38,10 @@ const repeatWithin = 30 * time.Minute
 // AlreadyRestored returns the recent restore that a task would repeat, which would discard the writes since.
 func (c Cluster) AlreadyRestored(t Task, now time.Time) (last TaskResult, isRepeated bool) {
 	service := t.Uses()
-	if t.Kind != TaskRestore || !t.replacesData() || c.isDisposable(service) {
+	// The end of another service's archive is different data each time.
+	point, isPoint := ParsePoint(t.Backup)
+	isRefresh := isPoint && point.At.IsZero() && service != point.Service
+	if t.Kind != TaskRestore || !t.replacesData() || isRefresh || c.isDisposable(service) {
 		return last, false
 	}
 	for r := range c.TaskResults.Values() {
@@ -48,10 +51,12 @@ func (c Cluster) AlreadyRestored(t Task, now time.Time) (last TaskResult, isRepe
 	}
 	scale, _ := c.Scales.Get(service)
 	isMissing := slices.ContainsFunc(c.currentStorage(service), func(s Storage) bool { return s.Missing != "" })
-	// After a deploy, the order is no retry. The service may even have other storage.
+	// After a deploy or a migration, the order is no retry. The service may even have other storage.
 	view := c.For(service)
 	active, _ := view.Releases.Get(ReleaseKey(view.Spec.Revision))
-	isInUse := last.Error == "" && scale.Rewind.Host == "" && !isMissing && !active.At.After(last.Ended)
+	history, _ := c.DataHistories.Get(service)
+	hasMovedOn := active.At.After(last.Ended) || slices.ContainsFunc(history.Changes, func(change DataChange) bool { return change.At.After(last.Ended) })
+	isInUse := last.Error == "" && scale.Rewind.Host == "" && !isMissing && !hasMovedOn
 	// The daemon may have added a location to the first order.
 	isSame := last.Kind == TaskRestore && last.Backup == t.Backup && last.Only == t.Only && (t.From == "" || t.From == last.From)
 	return last, isInUse && isSame && now.Sub(last.Ended) < repeatWithin

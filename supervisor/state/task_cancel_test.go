@@ -76,3 +76,14 @@ func TestOnlyAnUncommittedTaskIsCanceled(t *testing.T) {
 	expect("another task", "already finished", func(s *scene) { s.Task.ID = "db.91" })
 	expect("a backup", "changes no live data", func(s *scene) { s.Task.Kind = state.TaskBackup })
 }
+
+func TestRefreshFromTheEndOfAnArchiveIsNoRepetition(t *testing.T) {
+	for to, want := range map[string]bool{"": true, "service:web": false} {
+		c := statetest.New().Build()
+		task := state.Task{ID: "db.1", Kind: state.TaskRestore, Service: "db", Backup: "db@latest", To: to}
+		c.TaskResults = c.TaskResults.Put("1", state.TaskResult{Task: task, Ended: c.Time})
+		if _, got := c.AlreadyRestored(task, c.Time); got != want {
+			t.Errorf("to %q: got %t", to, got)
+		}
+	}
+}

@@ -52,6 +52,9 @@ func (d *dataModel) bootSnapshot(dir string, st step) {
 	if st.n == onlyMark {
 		err = errors.Join(err, os.WriteFile(file, mark, 0o600))
 		time.Sleep(time.Minute)
+		if d.w.state().Working(st.service) > 0 {
+			d.restartWithoutStandby(st.service)
+		}
 		if c := d.w.state(); err != nil || c.Working(st.service) == 0 {
 			d.w.locked(func() { d.w.fail("current-data-runs", "%s; %v", d.w.describe(c, st.service), err) })
 		}
@@ -59,6 +62,16 @@ func (d *dataModel) bootSnapshot(dir string, st step) {
 		return
 	}
 	d.decideAfterRewind(st, h, snapshot, errors.Join(err, os.WriteFile(file, mark, 0o600)))
+}
+
+// restartWithoutStandby restarts a primary much later, while its standby's host is down.
+func (d *dataModel) restartWithoutStandby(service string) {
+	time.Sleep(6 * time.Minute)
+	p, _ := d.w.state().Pairs.Get(service)
+	d.w.powerCut(d.w.hostNamed(p.Standby.Host), 2*time.Minute)
+	time.Sleep(time.Minute)
+	d.w.command(state.RestartService{Service: service, By: operator})
+	time.Sleep(3 * time.Minute)
 }
 
 // rewindVolume is bootSnapshot for a snapshot of only the storage.

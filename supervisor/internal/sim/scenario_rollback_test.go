@@ -192,11 +192,11 @@ func (w *world) predates(s state.Service, kind string) bool {
 }
 
 // blocksRestore reports whether a rollback with data has reason to stop the replaced instances of a service
-// without successors. A worker's writes would be discarded, and no client waits for it. The caller must hold the guard.
+// without successors. A stop-first worker's writes would be discarded, and no client waits for it. The caller must hold the guard.
 func (w *world) blocksRestore(c state.Cluster, s state.Service) bool {
 	began := w.of(c).releaseBegan
 	stuck := w.isTooOld(s) || !staysUp(s) || w.harmed.After(began) || time.Since(began) >= 2*time.Minute
-	return len(c.Rollout.Restores) > 0 && (stuck || !c.Spec.AnswersRequests(s.Name))
+	return len(c.Rollout.Restores) > 0 && (stuck || (s.Update.StopFirst && !c.Spec.AnswersRequests(s.Name)))
 }
 
 func attachSchema(w *world) hooks {

@@ -34,7 +34,8 @@ If several operations are running, name the service whose data would change.`,
 	}, func(s console.Screen, done api.Canceled) {
 		switch {
 		case done.Paused:
-			s.Printf("the remaining restores are canceled; the code of revision %d is active, and its release is paused\n", done.Rollback)
+			s.Printf("the rollback to revision %d is paused before its remaining restores; deploy a compose file to end it, "+
+				"or run supervisord deploy --resume to restore after all\n", done.Rollback)
 		case done.Rollback != 0:
 			s.Printf("the rollback to revision %d is canceled, and has changed no data\n", done.Rollback)
 		case done.Task != nil:
