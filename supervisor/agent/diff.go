@@ -334,10 +334,7 @@ const ConfirmTimeout = 5 * time.Minute
 // drainEnd returns when a draining instance is stopped even if it is still busy. The
 // drain time of its own revision starts when every nginx has stopped routing to it.
 func drainEnd(c state.Cluster, here Local, i state.Instance) time.Time {
-	drain := DrainTime(c, i.Service)
-	if own, ok := c.OwnDefinition(i); ok {
-		drain = cmp.Or(own.Drain, state.DefaultDrain)
-	}
+	drain := c.DrainTimeOf(i)
 	seen := cmp.Or(here.Seen[i.ID], here.Now)
 	switch {
 	case i.Address == "":

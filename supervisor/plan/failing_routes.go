@@ -23,13 +23,7 @@ func (r *round) judgeRoutes() bool {
 		if len(suspects) == 0 {
 			continue
 		}
-		newest := ro.Began
-		monitor := time.Duration(0)
-		for _, s := range suspects {
-			_, at := readyTimes(r.Cluster, s)
-			newest = later(newest, at)
-			monitor = max(monitor, cmp.Or(s.Update.Monitor, state.DefaultMonitor))
-		}
+		newest, inUse, monitor := trialTimes(r.Cluster, suspects)
 		why := f.Service + ": " + f.String()
 		// A series of cold starts must not add up to a broken route.
 		if f.Certain && f.Last.Sub(newest) >= errorsPersist {
@@ -37,7 +31,7 @@ func (r *round) judgeRoutes() bool {
 			return true
 		}
 		patience := time.Duration(min(f.After.Failed, doubtFactor)) * routePatience
-		if r.elapsed(f.Last, patience) || r.elapsed(newest, monitor+doubtFactor*errorsPersist) {
+		if r.elapsed(f.Last, patience) || r.elapsed(inUse, monitor+doubtFactor*errorsPersist) {
 			continue
 		}
 		for _, s := range suspects {
@@ -50,7 +44,7 @@ func (r *round) judgeRoutes() bool {
 // routeSuspects returns the services behind a site that the release changes, stateful services first.
 func routeSuspects(c state.Cluster, site string) (suspects []state.Service) {
 	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
-	for _, name := range append([]string{site}, dependencies(c.Spec, site)...) {
+	for _, name := range append([]string{site}, behind(c.Spec, site)...) {
 		if s := c.Spec.Services[name]; isJudged(c, s, good.Spec) {
 			suspects = append(suspects, s)
 		}

@@ -120,11 +120,11 @@ func judgingPasses() []Pass {
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.Drain{}, state.CommitSwap{}},
 			run:      (*round).restoreForRollback,
 		}, {
-			Name: "stages", Reads: []Fact{FactRoom, FactDoubts}, Writes: []Fact{FactStages},
+			Name: "stages", Reads: []Fact{FactTraffic, FactRoom, FactDoubts}, Writes: []Fact{FactStages},
 			Commands: []state.Command{state.AdvanceStage{}},
 			run:      (*round).advanceStages,
 		}, {
-			Name: "release verdict", Reads: []Fact{FactRoom, FactStages, FactDoubts}, Writes: []Fact{FactRoom, FactPending},
+			Name: "release verdict", Reads: []Fact{FactTraffic, FactRoom, FactStages, FactDoubts}, Writes: []Fact{FactRoom, FactPending},
 			Commands: []state.Command{state.FinishRollout{}, state.PlaceStandby{}, state.Drain{}},
 			run:      (*round).finishRollout,
 		}, {

@@ -106,13 +106,13 @@ func (j releaseJudge) ownTrial(site state.Service) releaseTrial {
 	return t
 }
 
-// dependencyTrial compares a site's responses before and after new instances of its
-// dependencies or sidecars became ready. It covers an application behind its own proxy or a VPN.
+// dependencyTrial compares a site's responses before and after new instances of the services
+// behind it, or of its sidecars, became ready. It covers an application behind its own proxy or a VPN.
 func (j releaseJudge) dependencyTrial(site state.Service) releaseTrial {
 	t := releaseTrial{site: site}
 	var first time.Time
 	used := slices.Clone(j.sidecarsOf(site.Name))
-	for _, name := range dependencies(j.cluster.Spec, site.Name) {
+	for _, name := range behind(j.cluster.Spec, site.Name) {
 		used = append(append(used, j.cluster.Spec.Services[name]), j.sidecarsOf(name)...)
 	}
 	for _, s := range used {
@@ -143,13 +143,7 @@ func (j releaseJudge) try(t releaseTrial) string {
 	if j.now.Sub(t.fresh[len(t.fresh)-1].At) > TrafficWindow {
 		return ""
 	}
-	newest := j.cluster.Rollout.Began
-	monitor := time.Duration(0)
-	for _, s := range t.suspects {
-		_, at := readyTimes(j.cluster, s)
-		newest = later(newest, at)
-		monitor = max(monitor, cmp.Or(s.Update.Monitor, state.DefaultMonitor))
-	}
+	newest, inUse, monitor := trialTimes(j.cluster, t.suspects)
 	// Latency counts only at a comparable load.
 	warming := from(t.fresh, newest)
 	offered := requestRate(warming) + j.excess[t.site.Name]
@@ -168,7 +162,7 @@ func (j releaseJudge) try(t releaseTrial) string {
 		if doubt == "" {
 			continue
 		}
-		if j.now.Before(later(newest, j.resumed).Add(monitor + doubtFactor*test.persists)) {
+		if j.now.Before(later(inUse, j.resumed).Add(monitor + doubtFactor*test.persists)) {
 			for _, s := range t.suspects {
 				j.doubts[s.Name] = t.site.Name + ": " + doubt
 				if owner := s.SidecarOf(); owner != "" {
@@ -183,6 +177,19 @@ func (j releaseJudge) try(t releaseTrial) string {
 		}
 	}
 	return ""
+}
+
+// trialTimes returns when the suspects' newest instance became ready, since when their new instances get all requests,
+// and their longest monitor period.
+func trialTimes(c state.Cluster, suspects []state.Service) (newest, inUse time.Time, monitor time.Duration) {
+	newest = c.Rollout.Began
+	for _, s := range suspects {
+		_, at := readyTimes(c, s)
+		newest = later(newest, at)
+		inUse = later(inUse, callersMovedAt(c, s))
+		monitor = max(monitor, cmp.Or(s.Update.Monitor, state.DefaultMonitor))
+	}
+	return newest, later(newest, inUse), monitor
 }
 
 // undisturbedSince returns the time since which the site's dependencies and the

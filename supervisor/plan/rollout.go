@@ -174,7 +174,7 @@ func (r *round) converged(s state.Service) bool {
 	p, _ := r.Cluster.Progress.Get(s.Name)
 	f, _ := r.Cluster.Failures.Get(s.Name)
 	monitoring := !p.Stage.Before(state.StageMonitoring) && f.Last.Before(p.Since)
-	var until time.Time
+	until := r.witnessedAt(s)
 	for i := range r.Cluster.Replicas(s.Name) {
 		if !i.Active() {
 			continue

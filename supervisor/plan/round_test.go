@@ -20,6 +20,8 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // world is a cluster whose rounds are applied immediately.
 type world struct {
+	// lingers selects the draining instances that have not stopped yet. It may be nil.
+	lingers func(state.Instance) bool
 	t testing.TB
 	state.Cluster
 	now time.Time
@@ -122,7 +124,7 @@ func (w *world) routes(index uint64) (cmds []state.Command) {
 
 func (w *world) gone() {
 	for id, i := range w.Instances.All() {
-		if i.Phase == state.Draining && !i.Reserve {
+		if i.Phase == state.Draining && !i.Reserve && (w.lingers == nil || !w.lingers(i)) {
 			w.must(state.Gone{ID: id})
 		}
 	}
