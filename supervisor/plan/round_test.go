@@ -22,7 +22,7 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 type world struct {
 	// lingers selects the draining instances that have not stopped yet. It may be nil.
 	lingers func(state.Instance) bool
-	t testing.TB
+	t       testing.TB
 	state.Cluster
 	now time.Time
 }
