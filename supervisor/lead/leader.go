@@ -407,7 +407,7 @@ func (l *Leader) checkRollback(ctx context.Context, s plan.Step) state.Command {
 	}
 	var instead state.Command = state.PauseRollout{Revision: back.Revision, Why: fmt.Sprintf("%s; %v", back.Why, err)}
 	if partial, ok := errors.AsType[*state.PartialRollbackError](err); ok && partial.ChangesOthers {
-		back.Stays = partial.Stays
+		back.Stays = &partial.Stays
 		instead = back
 	}
 	if project != "" {

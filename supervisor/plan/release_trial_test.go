@@ -132,7 +132,7 @@ func (v *visited) step() {
 	})
 	for _, s := range r.Steps {
 		if back, ok := s.Command.(state.RollBack); ok && v.staying != "" {
-			back.Stays = map[string]string{v.staying: "it would lose its keys"}
+			back.Stays = &map[string]string{v.staying: "it would lose its keys"}
 			if to, _ := v.Releases.Get(state.ReleaseKey(back.To)); v.MayStay(to.Spec, v.staying) {
 				v.must(back)
 			} else {

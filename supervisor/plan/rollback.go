@@ -56,7 +56,7 @@ func (p Rollback) Without(c state.Cluster, obstacle error) (Rollback, bool) {
 		}
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s is not rolled back: %s", name, partial.Stays[name]))
 	}
-	p.Command.Stays = partial.Stays
+	p.Command.Stays = &partial.Stays
 	p.Target.Spec = c.WithStaying(p.Target.Spec, partial.Stays)
 	return p, true
 }

@@ -146,8 +146,16 @@ type RollBack struct {
 	Confirm *Confirmation `json:"confirm,omitempty"`
 	// Data is restored as a stage of the rollback, if it is set. It requires stateformat.DataFacts.
 	Data *RollbackData `json:"data,omitempty"`
-	// Stays maps each service that retains its active definition to the reason. It requires stateformat.Throughput.
-	Stays map[string]string `json:"stays,omitempty"`
+	// Stays maps each service that retains its active definition to the reason. It is a pointer, so that
+	// commands remain comparable. It requires stateformat.Throughput.
+	Stays *map[string]string `json:"stays,omitempty"`
+}
+
+func (cmd RollBack) staying() map[string]string {
+	if cmd.Stays == nil {
+		return nil
+	}
+	return *cmd.Stays
 }
 
 // ReleaseKey returns the key of a revision in Cluster.Releases.
@@ -402,12 +410,12 @@ func (cmd RollBack) check(ch *change) (Release, []Restore, error) {
 	case cmd.To == cmd.Revision:
 		return to, nil, refuse("revision %d is already active", cmd.To)
 	}
-	for _, name := range slices.Sorted(maps.Keys(cmd.Stays)) {
+	for _, name := range slices.Sorted(maps.Keys(cmd.staying())) {
 		if _, defined := ch.Spec.Services[name]; !defined {
 			return to, nil, refuse("service %q not found", name)
 		}
 	}
-	if to.Spec = ch.WithStaying(to.Spec, cmd.Stays); cmd.Failed {
+	if to.Spec = ch.WithStaying(to.Spec, cmd.staying()); cmd.Failed {
 		to.Spec = ch.withStayingStorage(to.Spec)
 	}
 	restores, err := cmd.restores(ch.Cluster, to)

@@ -25,7 +25,7 @@ func (r Restore) isRestoredBy(t Task) bool {
 }
 
 func (cmd RollBack) format() int {
-	if len(cmd.Stays) > 0 {
+	if cmd.Stays != nil {
 		return stateformat.Throughput
 	}
 	if cmd.Data != nil {

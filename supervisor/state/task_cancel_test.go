@@ -32,7 +32,7 @@ func commitWayBack(commit func(...state.Command), c *state.Cluster) {
 	commit(state.FinishTask{ID: backup.ID, Service: "db", Record: &state.BackupRecord{Copies: []string{"/backups"}}})
 	restore := state.BeginTask{Kind: state.TaskRestore, Backup: backup.Backup, Once: true}
 	commit(state.CancelTask{ID: begin(restore).ID, Service: "db", By: "root"})
-	commit(state.RollBack{Revision: 2, To: 1, By: "root", Stays: map[string]string{"db": "its data is newer"}}, state.FinishRollout{Revision: 3})
+	commit(state.RollBack{Revision: 2, To: 1, By: "root", Stays: &map[string]string{"db": "its data is newer"}}, state.FinishRollout{Revision: 3})
 	commit(state.FinishTask{ID: begin(restore).ID, Service: "db"})
 }
 
