@@ -155,7 +155,13 @@ func (r *round) successorsAreComing(s state.Service) bool {
 	return missing > 0 && r.findsRoom(s) && !slices.ContainsFunc(r.Cluster.Rollout.Services, r.isDownForRoom)
 }
 
+// findsRoom reports whether a new instance fits now or soon. A Docker that does not respond may only be restarting.
 func (r *round) findsRoom(s state.Service) bool {
+	for h := range r.Cluster.Hosts.Values() {
+		if !h.IsLost() && s.Eligible(h) && !r.free.hasEngine(h.Name) {
+			return true
+		}
+	}
 	host, _ := r.choose(s)
 	return host != "" || r.roomComing(s) != ""
 }
