@@ -117,6 +117,7 @@ func TestSleepingPreviewIsFilledFromProductionBackup(t *testing.T) {
 	delete(servers, "live")
 	sql(production, "INSERT INTO orders VALUES (101)")
 	f.deploySide("pr-12", nil, state.ProjectOptions{Expire: new(time.Hour), Idle: new(time.Minute)})
+	f.commit(state.InProject{Project: "pr-12", Command: state.FinishRollout{Revision: f.c.In("pr-12").Spec.Revision}})
 	f.commit(state.SleepService{Service: "pr-12.db", Project: true})
 	f.stopSide("pr-12")
 	// Production's next backup is in progress throughout.
