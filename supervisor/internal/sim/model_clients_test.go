@@ -120,7 +120,7 @@ func (w *world) serveClients(c state.Cluster) {
 			demand[i.Service] += sum(b.arrivals) * b.cost()
 			capacity[i.Service] += cores
 		}
-		w.serve(b, cores, w.lacksDatabase(c, b.definition) || w.predates(b.definition, renaming))
+		w.serve(b, cores, w.lacksDatabase(c, b.definition) || w.predates(b.definition, renaming) || w.hasBrokenBackend(b.definition))
 	}
 	for name := range demand {
 		if demand[name] > 0.85*capacity[name] {

@@ -42,7 +42,9 @@ func flawOf(s state.Service) flaw {
 		shows = !s.Once()
 	case neverReady:
 		shows = isChecked(s) || (s.Scheduled() && s.Job.Timeout > 0)
-	case returnsErrors, needsCPU, breaksRoute:
+	case returnsErrors:
+		shows = s.Ingress != nil || len(s.Container.Expose) > 0
+	case needsCPU, breaksRoute:
 		shows = s.Ingress != nil
 	case needsMemory:
 		shows = s.Container.Resources.MemoryLimit > 0 && s.Container.Resources.MemoryLimit < hungryMemory

@@ -89,6 +89,7 @@ func directedScenarios() map[string]scenario {
 	maps.Copy(all, sharedStorageScenarios())
 	maps.Copy(all, rewindScenarios())
 	maps.Copy(all, wayBackScenarios())
+	maps.Copy(all, tierScenarios())
 	maps.Copy(all, repeatScenarios())
 	maps.Copy(all, turnScenarios())
 	maps.Copy(all, hookScenarios(on))
