@@ -69,6 +69,7 @@ func fixtures() []fixture {
 		{"v17-previews", 17, "d2f6e704", 2, 3, true, "ca17b5fd1a204ba8"},
 		{"v18", 18, "d87df0c7", 6, 3, true, "490046e9984defa3"},
 		{"v19", 19, "c112898f", 6, 3, true, "90dedb96ba90a106"},
+		{"v20", 20, "104674f3", 6, 3, true, "6ef437fc0368f625"},
 	}
 }
 

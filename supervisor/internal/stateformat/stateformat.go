@@ -56,4 +56,6 @@ const (
 	// is written with its default. It also adds partial rollbacks, canceled tasks, and the check of a primary's
 	// WAL before its start.
 	Throughput = 20
+	// Calls adds sites that serve the calls of other containers.
+	Calls = 21
 )
