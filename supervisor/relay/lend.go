@@ -8,14 +8,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/helper/handover"
 )
 
 // A relay in a container's network namespace is needed only to open or accept a loopback connection there.
@@ -42,14 +41,8 @@ func LenderSocket(instance string) string {
 // lend sends a connection to another relay, and waits until the loan ends or ctx is canceled. It closes c.
 func lend(ctx context.Context, to *net.UnixConn, c *net.TCPConn) error {
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })()
-	raw, err := c.SyscallConn()
-	if err == nil {
-		var failed error
-		err = raw.Control(func(fd uintptr) { _, _, failed = to.WriteMsgUnix([]byte{0}, syscall.UnixRights(int(fd)), nil) })
-		err = errors.Join(err, failed)
-	}
-	if err := errors.Join(err, c.Close()); err != nil {
-		return fmt.Errorf("lend a connection: %w", err)
+	if err := handover.Send(to, c); err != nil {
+		return err
 	}
 	awaitClose(to)
 	return nil
@@ -60,37 +53,7 @@ func awaitClose(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 
 // borrow receives a connection from another relay.
 func borrow(from *net.UnixConn) (*net.TCPConn, error) {
-	if err := from.SetReadDeadline(time.Now().Add(handshakeTimeout)); err != nil {
-		return nil, err
-	}
-	const descriptorSize = 4
-	control := make([]byte, syscall.CmsgSpace(descriptorSize))
-	_, n, _, _, err := from.ReadMsgUnix(make([]byte, 1), control)
-	if err != nil {
-		return nil, fmt.Errorf("borrow a connection: %w", err)
-	}
-	messages, err := syscall.ParseSocketControlMessage(control[:n])
-	var descriptors []int
-	if len(messages) == 1 {
-		descriptors, err = syscall.ParseUnixRights(&messages[0])
-	}
-	var file *os.File
-	for _, fd := range descriptors {
-		file = os.NewFile(uintptr(fd), "a borrowed connection")
-		defer file.Close()
-	}
-	if len(descriptors) != 1 {
-		return nil, errors.Join(fmt.Errorf("borrow a connection: got %d descriptors", len(descriptors)), err)
-	}
-	c, err := net.FileConn(file)
-	if err != nil {
-		return nil, fmt.Errorf("borrow a connection: %w", err)
-	}
-	tcp, ok := c.(*net.TCPConn)
-	if err := from.SetReadDeadline(time.Time{}); err != nil || !ok {
-		return nil, errors.Join(errors.New("borrow a connection: it is not a usable TCP connection"), err, c.Close())
-	}
-	return tcp, nil
+	return handover.Receive(from, handshakeTimeout)
 }
 
 // whileLent calls carry with a context that is also canceled if the lender ends the loan. It closes loan.
