@@ -121,7 +121,7 @@ type Server struct {
 // the compose file. It is part of the replicated state, so fields may only be
 // added, and their zero value must preserve the existing behavior.
 type Ingress struct {
-	// Hosts lists the server names. "_" matches any name.
+	// Hosts lists the server names. "_" matches any name. It may be empty if Internal is set.
 	Hosts []string `json:"hosts"`
 	// Port is the container's port.
 	Port   int    `json:"port"`
@@ -175,6 +175,8 @@ type Ingress struct {
 	IdleIgnore *IdleIgnore `json:"idle_ignore,omitempty"`
 	// Domains is nil if the site has only the names in Hosts.
 	Domains *Domains `json:"domains,omitempty"`
+	// Internal is nil if the calls of other containers bypass nginx.
+	Internal *Internal `json:"internal,omitempty"`
 	Access
 	Part
 	Own

@@ -54,9 +54,20 @@ func (v siteView) RateZone() string {
 	return "limit_" + v.Service
 }
 
+// Host returns the value of the Host header that an instance gets.
+func (v siteView) Host() string {
+	if v.ForCalls {
+		return "$supervisord_host"
+	}
+	return "$host$supervisord_port"
+}
+
 // RequestHeaders returns the headers that replace the client's, in every protocol. An empty value
 // drops the header.
 func (v siteView) RequestHeaders() []header {
+	if v.ForCalls {
+		return nil
+	}
 	behindProxy := len(v.TrustedProxies) > 0
 	// Without a proxy, these are the same values, and nginx evaluates six maps less per request.
 	scheme := "$scheme"

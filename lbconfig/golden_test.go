@@ -100,6 +100,8 @@ func rich() lbconfig.Config {
 			{Service: "python", Ingress: ingress("python.example.com", func(i *lbconfig.Ingress) {
 				i.Protocol, i.BufferResponses = lbconfig.ProtocolUWSGI, true
 			}), Servers: one},
+			{Service: "inner", Ingress: lbconfig.Ingress{Port: 4000, Internal: &lbconfig.Internal{Read: 5 * time.Minute}}, Servers: one},
+			{Service: "rpc", Ingress: lbconfig.Ingress{Port: 4000, Internal: &lbconfig.Internal{}, Protocol: lbconfig.ProtocolGRPC}, Servers: one},
 			{Service: "shop-down", Ingress: ingress("mall.example.com", func(i *lbconfig.Ingress) { i.Paths = []string{"/down"} })},
 			{Service: "plain", Ingress: ingress("plain.example.com", nil), Servers: one},
 			{Service: "backend", Ingress: ingress("api.example.com", func(i *lbconfig.Ingress) {

@@ -88,9 +88,11 @@ func (x siteIndex) below(whole Site) []Site {
 	return nil
 }
 
-// CheckParts checks the paths of all sites against each other. It returns nil
+// CheckParts checks the paths and call addresses of all sites against each other. It returns nil
 // or joined *FieldErrors.
-func CheckParts(sites []Site) error { return errors.Join(Config{Sites: sites}.validateParts()...) }
+func CheckParts(sites []Site) error {
+	return errors.Join(append(Config{Sites: sites}.validateParts(), validateCallAddresses(sites)...)...)
+}
 
 // validateParts checks the paths of all sites against each other.
 func (c Config) validateParts() []error {

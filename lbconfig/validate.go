@@ -132,7 +132,7 @@ func (c Config) Validate() error {
 		}
 		errs = append(errs, p.errs...)
 	}
-	return errors.Join(append(errs, c.validateParts()...)...)
+	return errors.Join(slices.Concat(errs, c.validateParts(), validateCallAddresses(sites))...)
 }
 
 func (c Config) validateListeners(p *problems) {
@@ -207,7 +207,10 @@ func (i Ingress) Validate() error {
 }
 
 func (i Ingress) validate(p *problems) {
-	validateHosts(i.Hosts, p)
+	if !i.IsOnlyInternal() {
+		validateHosts(i.Hosts, p)
+	}
+	i.validateInternal(p)
 	outOfRange := i.Port < 0 || i.Port > 65535
 	missing := i.Port == 0 && (!i.Rooted() || i.IsGateway())
 	if outOfRange || missing {

@@ -139,7 +139,7 @@ func (i Ingress) validateProtocol(p *problems) {
 			p.add(field, "cannot be combined with protocol: grpc")
 		}
 	}
-	if i.TLS == "" && len(i.Paths) == 0 {
+	if i.TLS == "" && len(i.Paths) == 0 && !i.IsOnlyInternal() {
 		p.add("protocol", "grpc requires tls: nginx serves HTTP/2 only over TLS")
 	}
 }

@@ -152,6 +152,9 @@ type siteView struct {
 	// Hidden has Site.Hidden and Domains.Path. Customers is the view for the customers' domains, or nil.
 	Hidden    []hiddenPath
 	Customers *siteView
+	// Calls is nil unless the site serves calls. ForCalls is set in that view.
+	Calls    *callsView
+	ForCalls bool
 }
 
 type corsView struct {
@@ -195,6 +198,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 		Closed:             site.Closed,
 	}
 	v.ownView = viewOfOwn(site, v.ID, c)
+	v.Calls = viewOfCalls(site, l, c)
 	if v.Dynamic = c.Instances != ""; !v.Dynamic {
 		v.Next = ring(v.Servers, sortedServers(site.Leaving))
 		v.Assets = viewOfAssets(site)

@@ -24,7 +24,7 @@ func (r *round) push(ctx context.Context) (changed bool, err error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, fmt.Errorf("reading the last list of instances: %w", err)
 	}
-	list := lbconfig.Instances(withRenamedSites(r.cfg, last))
+	list := lbconfig.Instances(withFormerSites(r.cfg, last, r.live))
 	want := crc32.ChecksumIEEE(list)
 	r.listed = want
 	if !bytes.Equal(last, list) {

@@ -1,6 +1,7 @@
 package nginx
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,10 +9,11 @@ import (
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
-// withRenamedSites returns cfg with the sites of the last list of instances that cfg
-// lacks, limited to the servers that another site has taken over. A new list takes effect
-// before the reload, so until then nginx still looks up a renamed site by its old name.
-func withRenamedSites(cfg lbconfig.Config, last []byte) lbconfig.Config {
+// withFormerSites returns cfg with the sites of the last list of instances that cfg lacks. A new list takes effect
+// before the reload, so until then nginx still looks up a site by its former name. A renamed site keeps the servers that
+// another site has taken over. A site whose calls the live generation accepts keeps all, because those calls
+// bypass nginx only after the reload has closed their connections.
+func withFormerSites(cfg lbconfig.Config, last []byte, live tree) lbconfig.Config {
 	names := map[string]bool{}
 	addresses := map[string]bool{}
 	for _, site := range cfg.Sites {
@@ -27,9 +29,10 @@ func withRenamedSites(cfg lbconfig.Config, last []byte) lbconfig.Config {
 			continue
 		}
 		site := lbconfig.Site{Service: name}
+		hasCalls := bytes.Contains(live.files[lbconfig.SiteFile(name)], []byte("listen "+lbconfig.CallAddress(name).String()+":"))
 		for line := range strings.Lines(servers) {
 			fields := strings.Fields(line)
-			if len(fields) != 3 || !addresses[fields[1]] {
+			if len(fields) != 3 || (!hasCalls && !addresses[fields[1]]) {
 				continue
 			}
 			if weight, err := strconv.Atoi(fields[2]); err == nil {
