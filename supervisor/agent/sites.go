@@ -104,7 +104,7 @@ func previewDomains(c state.Cluster) (domains []string) {
 
 // sleepOf returns the sleep settings of a service's site. until is when they change with time, or zero.
 func sleepOf(c state.Cluster, s state.Service, hasServers bool, now time.Time) (sleep lbconfig.Sleep, until time.Time) {
-	if !c.MaySleep(s.Name) {
+	if !c.MaySleep(s.Name) || !s.WakesByRequest() {
 		return sleep, until
 	}
 	sleep = lbconfig.Sleep{Timeout: s.StartTimeout(), Hold: !hasServers && c.HoldsRequests(s.Name)}

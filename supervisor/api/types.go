@@ -346,12 +346,14 @@ type ServiceDetail struct {
 	Problems []problems.Problem `json:"problems,omitempty"`
 }
 
-// Ingress describes a service's public endpoint.
+// Ingress describes how nginx serves a service.
 type Ingress struct {
 	Hosts      []string `json:"hosts"`
 	Port       int      `json:"port"`
 	HealthPath string   `json:"health_path,omitempty"`
 	Balance    string   `json:"balance,omitempty"`
+	// Internal is set if nginx balances the calls of other containers. Hosts may then be empty.
+	Internal bool `json:"internal,omitempty"`
 }
 
 // Definition is the part of a service's container definition that is safe to

@@ -215,7 +215,9 @@ func (v view) detail(name string) ServiceDetail {
 		Parking: s.Parks(), Definition: definitionOf(s), Problems: v.problemsOf(name),
 	}
 	if in := s.Ingress; in != nil {
-		out.Ingress = &Ingress{Hosts: in.Hosts, Port: in.Port, HealthPath: in.Health.Path, Balance: in.Balance}
+		out.Ingress = &Ingress{
+			Hosts: append([]string{}, in.Hosts...), Port: in.Port, HealthPath: in.Health.Path, Balance: in.Balance, Internal: s.IsInternal(),
+		}
 	}
 	return out
 }

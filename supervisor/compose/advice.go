@@ -63,7 +63,7 @@ func (b *builder) missingSources(p place, config types.ServiceConfig) {
 func (b *builder) advisePorts(spec state.Spec) {
 	var served bool
 	for _, s := range spec.Services {
-		served = served || s.Ingress != nil
+		served = served || s.IsPublic()
 	}
 	taken := []string{"80"}
 	if len(spec.Nginx.Listen) > 0 {

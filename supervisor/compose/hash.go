@@ -20,7 +20,9 @@ func serviceHash(s state.Service) (string, error) {
 		Port      int             `json:"port"`
 		// The instances of a service with a standby are created without its names.
 		Standby bool `json:"standby,omitempty"`
-	}{Container: s.Container, Standby: s.HasStandby()}
+		// Callers keep their connections, which take another path only once the instances are replaced.
+		Internal bool `json:"internal,omitempty"`
+	}{Container: s.Container, Standby: s.HasStandby(), Internal: s.IsInternal()}
 	if s.Ingress != nil {
 		part.Port = s.Ingress.Port
 	}

@@ -24,6 +24,7 @@ type ingress struct {
 // readIngress reads x-ingress:
 //
 //	hosts: [api.example.com]
+//	internal: true        # for calls by name
 //	port: 4000
 //	health: {path: /health, every: 30s, …}
 //	balance: least_conn
@@ -56,12 +57,14 @@ type ingress struct {
 //	maintenance: {page: ./closed.html, on: true}
 //	files: [{path: /static/, dir: ./public, max_age: 1h, fallback: index.html}]
 //
-// All keys except hosts and port are optional.
+// It needs port, and hosts or internal.
 func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 	before := len(r.errs)
 	var in ingress
+	var internal bool
 	rules{closed: true, known: map[string]shape{
 		"hosts":      into(&in.Hosts, readStrings),
+		"internal":   into(&internal, readBool),
 		"port":       into(&in.Port, readPort),
 		"health":     readHealth(&in.Health),
 		"balance":    into(&in.Balance, readBalance),
@@ -103,11 +106,12 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 
 		"max_response_headers": into(&in.MaxResponseHeaders, readSize),
 	}}.check(r, p, v)
-	wants := map[string]string{"hosts": `a list of server names, or "_" for any`, "port": "the container's port"}
-	for _, name := range []string{"hosts", "port"} {
-		if v.kind == mapKind && v.get(name) == nil {
-			r.path(p.child(name), "missing", wants[name])
-		}
+	checkAudience(r, p, v, internal)
+	if v.kind == mapKind && v.get("port") == nil {
+		r.path(p.child("port"), "missing", "the container's port")
+	}
+	if internal {
+		in.Internal = &lbconfig.Internal{Read: in.Timeouts.Read, Send: in.Timeouts.Send}
 	}
 	if len(r.errs) > before {
 		return nil

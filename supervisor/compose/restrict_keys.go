@@ -92,7 +92,7 @@ func restrictedExtensionKeys() map[string]string {
 		"x-autoscale.unpark":    "exec http signal",
 
 		"x-ingress": `allow balance basic_auth buffer_responses canonical_host cors domains drain error_pages fastcgi health
-			hosts hsts idle_ignore maintenance max_body max_response_headers paths port protocol rate_limit request_headers
+			hosts hsts idle_ignore internal maintenance max_body max_response_headers paths port protocol rate_limit request_headers
 			response_headers retry slow_start static sticky strip_prefix timeouts tls zone_limit`,
 		"x-ingress.cors":        "credentials headers max_age methods origins",
 		"x-ingress.domains":     "check path",

@@ -258,6 +258,7 @@ func (b *builder) checkSpec(spec state.Spec) {
 	b.checkHostPorts(spec)
 	b.checkDependencies(spec)
 	checkParkedNames(b, spec)
+	b.checkInternal(spec)
 	b.checkSleep(spec)
 	b.checkDatabases(spec)
 	b.checkStandbys(spec)

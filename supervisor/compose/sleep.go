@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
@@ -56,7 +57,7 @@ func (b *builder) checkSleep(spec state.Spec) {
 			b.path(p.child("min"), "a connection to a published port cannot wake the service", "no ports, or min: 1")
 		case caller != "":
 			b.path(p.child("min"), "service "+quote(caller)+" depends on "+quote(name)+" or connects to it by name, which cannot wake it",
-				"connections through nginx (x-ingress.hosts) without depends_on, or min: 1")
+				"connections through nginx (x-ingress.hosts or internal) without depends_on, or min: 1")
 		}
 	}
 }
@@ -79,13 +80,15 @@ func metricSourceProblem(spec state.Spec, s state.Service) string {
 	return ""
 }
 
-// callersOfOwners maps a service to the first other service that needs it or one of its sidecars.
+// callersOfOwners maps a service to the first other service that needs it or one of its sidecars, and cannot wake it.
 func (b *builder) callersOfOwners(spec state.Spec) map[string]string {
 	first := map[string]string{}
 	for name, callers := range b.callers(spec) {
 		owner := cmp.Or(spec.Services[name].SidecarOf(), name)
 		for _, caller := range callers {
-			if caller != owner && spec.Services[caller].SidecarOf() != owner {
+			depends := slices.ContainsFunc(spec.Services[caller].DependsOn, func(d state.Dependency) bool { return d.Service == name })
+			wakesIt := spec.Services[name].IsInternal() && !depends
+			if caller != owner && spec.Services[caller].SidecarOf() != owner && !wakesIt {
 				first[owner] = min(caller, cmp.Or(first[owner], caller))
 			}
 		}

@@ -22,7 +22,7 @@ func Balanced(spec state.Spec, service string) bool {
 			return false
 		}
 	}
-	if s.EndpointMode == state.EndpointVIP {
+	if wantsAddress(s) {
 		return true
 	}
 	if s.Database != nil || isDataStore(s.Container.Image) {
@@ -42,8 +42,11 @@ func Balanced(spec state.Spec, service string) bool {
 // callable reports whether other services may connect to a service by name. Such a connection cannot
 // wake a service that scales to zero, and starting helper containers for it would delay every wake.
 func callable(s state.Service) bool {
-	return !s.Once() && (s.Idle == 0 || s.EndpointMode == state.EndpointVIP)
+	return !s.Once() && (s.Idle == 0 || wantsAddress(s))
 }
+
+// wantsAddress reports whether a service's settings call for a stable address.
+func wantsAddress(s state.Service) bool { return s.EndpointMode == state.EndpointVIP || s.IsInternal() }
 
 // networkUse reports whether anything but a service may be on a network, and whether the
 // operator manages the network's addresses. A load balancer could then take an address that

@@ -36,21 +36,28 @@ func behind(spec state.Spec, site string) []string {
 	return found[1:]
 }
 
-// mayCall reports whether a service shares a network with a backend that has expose, or whose address is in one of
-// the service's variables.
+// mayCall reports whether a service shares a network with a backend that is internal or has expose, or whose address
+// is in one of the service's variables.
 func mayCall(caller, backend state.Service) bool {
 	if !isBackend(backend) || caller.Stateful || caller.Once() {
 		return false
 	}
+	expectsCalls := backend.IsInternal() || len(backend.Container.Expose) > 0
 	return slices.ContainsFunc(named(backend), func(a state.Attachment) bool {
 		isShared := slices.ContainsFunc(caller.Container.Networks, func(own state.Attachment) bool { return own.Network == a.Network })
-		return isShared && (len(backend.Container.Expose) > 0 || hasAddress(caller.Container.Environment, a.Aliases))
+		return isShared && (expectsCalls || hasAddress(caller.Container.Environment, a.Aliases))
 	})
 }
 
-// isBackend reports whether a service's callers move from its old instances to its new ones without nginx.
+// isBackend reports whether a service is stateless, and gets its requests only or also from other services.
 func isBackend(s state.Service) bool {
-	return s.Ingress == nil && !s.Stateful && !s.Once() && s.SidecarOf() == ""
+	return (s.Ingress == nil || s.IsInternal()) && !s.Stateful && !s.Once() && s.SidecarOf() == ""
+}
+
+// pinsCallers reports whether a backend's callers stay with its old instances in the release, until these stop.
+func pinsCallers(c state.Cluster, s state.Service) bool {
+	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
+	return isBackend(s) && !(s.IsInternal() && good.Spec.Services[s.Name].IsInternal())
 }
 
 // hasAddress reports whether a variable has a URL or an address with one of the host names.
@@ -67,7 +74,7 @@ func hasAddress(variables, hosts []string) bool {
 // callersMovedAt returns when the last old instance of a backend has stopped in the release, or by when it will have
 // lost its connections. It is zero for any other service.
 func callersMovedAt(c state.Cluster, s state.Service) (at time.Time) {
-	if !isBackend(s) {
+	if !pinsCallers(c, s) {
 		return at
 	}
 	for i := range c.Replicas(s.Name) {
@@ -91,7 +98,7 @@ func callersMovedAt(c state.Cluster, s state.Service) (at time.Time) {
 func (r *round) witnessedAt(s state.Service) time.Time {
 	c := r.Cluster
 	good, isKnown := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
-	if !isKnown || c.Rollout.Back || !isBackend(s) || !isJudged(c, s, good.Spec) {
+	if !isKnown || c.Rollout.Back || !pinsCallers(c, s) || !isJudged(c, s, good.Spec) {
 		return time.Time{}
 	}
 	for name, site := range c.Spec.Services {

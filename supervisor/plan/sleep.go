@@ -167,7 +167,7 @@ func (sl sleeper) idleSince(s state.Service) (since time.Time, idle bool) {
 			since = later(since, i.PhaseAt)
 		}
 	}
-	if s.Ingress != nil {
+	if s.WakesByRequest() {
 		quiet, known := sl.QuietSince[s.Name]
 		if !known {
 			return since, false

@@ -13,7 +13,7 @@ import (
 // storesData reports whether other services may store their data in a service.
 func storesData(s state.Service) bool {
 	known := s.Database != nil || isDataStore(cmp.Or(s.Container.Named, s.Container.Image))
-	likelyStore := s.Stateful && s.Ingress == nil
+	likelyStore := s.Stateful && !s.IsPublic()
 	return !s.Once() && (known || likelyStore)
 }
 

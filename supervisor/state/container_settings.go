@@ -151,6 +151,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case slices.ContainsFunc(services, Service.IsInternal):
+		return stateformat.Calls
 	case len(s.Stays) > 0, slices.ContainsFunc(services, func(s Service) bool { return s.ExplicitDrain }):
 		return stateformat.Throughput
 	case slices.ContainsFunc(services, func(s Service) bool { return s.Ingress != nil && s.Ingress.Timeouts.Queue != 0 }):

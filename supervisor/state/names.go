@@ -18,6 +18,16 @@ const (
 	EndpointDNSRR EndpointMode = "dnsrr"
 )
 
+// IsInternal reports whether nginx balances the calls of the service's names.
+func (s Service) IsInternal() bool { return s.Ingress != nil && s.Ingress.Internal != nil }
+
+// IsPublic reports whether nginx serves the service under a hostname.
+func (s Service) IsPublic() bool { return s.Ingress != nil && !s.Ingress.IsOnlyInternal() }
+
+// WakesByRequest reports whether requests wake the service and keep it awake. The calls within a project
+// do neither for the project, because its workers may never stop calling.
+func (s Service) WakesByRequest() bool { return s.IsPublic() || (s.IsInternal() && s.Idle > 0) }
+
 // ScalesOnConnections reports whether the service's in_flight threshold applies to the
 // connections from other containers, because nginx sends it no requests.
 func (s Service) ScalesOnConnections() bool {

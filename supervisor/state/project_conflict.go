@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path"
 	"slices"
 	"strconv"
@@ -94,9 +95,11 @@ func (s Spec) subjects() []string {
 // claims holds the resources that only one project may use.
 type claims struct {
 	hostnames []string
-	networks  []string
-	ports     []Port
-	mounts    []Mount
+	// calls holds the addresses at which nginx accepts the calls of internal services.
+	calls    []netip.Addr
+	networks []string
+	ports    []Port
+	mounts   []Mount
 	// domains is set if a site serves customers' domains. Like the host "_", it gets all other names.
 	domains bool
 	// fixed holds what permanent projects may share with each other, but not with a preview.
@@ -187,6 +190,9 @@ func claimsOf(specs ...Spec) (all claims) {
 				all.hostnames = append(all.hostnames, s.Ingress.Hosts...)
 				all.domains = all.domains || (s.Project == "" && s.Ingress.Domains != nil)
 			}
+			if s.IsInternal() {
+				all.calls = append(all.calls, lbconfig.CallAddress(name))
+			}
 			all.ports = append(all.ports, s.Container.Ports...)
 			for _, m := range s.Container.Mounts {
 				if m.Source != "" && m.Type != "tmpfs" && m.Copy.ID == "" && !isSystemPath(m) {
@@ -212,6 +218,11 @@ func (c *claims) conflict(b claims, strict bool) string {
 	}
 	if (c.domains && slices.Contains(b.hostnames, lbconfig.AnyHost)) || (b.domains && slices.Contains(c.hostnames, lbconfig.AnyHost)) {
 		return "hostname _, which x-ingress.domains also uses,"
+	}
+	for _, address := range c.calls {
+		if slices.Contains(b.calls, address) {
+			return "internal address " + address.String() + ", which follows from a service's name,"
+		}
 	}
 	for _, name := range c.networks {
 		if slices.Contains(b.networks, name) {

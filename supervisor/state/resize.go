@@ -34,7 +34,8 @@ func OnlyLimits(was, now Service) bool {
 	cpuKept := kept(a.CPULimit, b.CPULimit) && kept(a.CPUReservation, b.CPUReservation)
 	memoryKept := kept(float64(a.MemoryLimit), float64(b.MemoryLimit)) && kept(float64(a.MemoryReservation), float64(b.MemoryReservation))
 	limitsKept := cpuKept && memoryKept && kept(float64(a.PidsLimit), float64(b.PidsLimit))
-	return limitsKept && published(was) == published(now) && was.HasStandby() == now.HasStandby() && reflect.DeepEqual(was.Container, now.Container)
+	reachedAlike := published(was) == published(now) && was.IsInternal() == now.IsInternal() && was.HasStandby() == now.HasStandby()
+	return limitsKept && reachedAlike && reflect.DeepEqual(was.Container, now.Container)
 }
 
 // published returns the container port that the load balancer uses, or 0 if

@@ -19,7 +19,7 @@ func (c Cluster) DrainTimeOf(i Instance) time.Duration {
 	}
 	drain := cmp.Or(own.Drain, DefaultDrain)
 	active, _ := c.Releases.Get(ReleaseKey(c.Spec.Revision))
-	if isRolledBack := active.Back != 0 && defined && i.Revision != s.Hash; isRolledBack && own.Ingress == nil && s.Ingress == nil {
+	if isRolledBack := active.Back != 0 && defined && i.Revision != s.Hash; isRolledBack && !own.IsPublic() && s.Ingress == nil {
 		return min(drain, rollbackDrain)
 	}
 	return drain

@@ -151,7 +151,7 @@ func (p Project) CheckIdle(spec Spec) error {
 		if spec.ContinuousOf(name) != nil {
 			return fmt.Errorf("%s has continuous backup, so its project cannot sleep; turn that off, or use --idle 0", name)
 		}
-		wakeable = wakeable || s.Ingress != nil || s.Scheduled()
+		wakeable = wakeable || s.IsPublic() || s.Scheduled()
 	}
 	if !wakeable {
 		return errors.New("no service has x-ingress or x-schedule, so nothing could wake the project; use --idle 0")

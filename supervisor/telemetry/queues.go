@@ -53,7 +53,7 @@ func (k *Collector) watchQueues(c state.Cluster) map[string]plan.Queue {
 
 // isProjectWorker reports whether a service may be running jobs that its project's sleep would interrupt.
 func isProjectWorker(c state.Cluster, s state.Service) bool {
-	if s.Project == "" || s.Ingress != nil || s.Database != nil || s.Once() {
+	if s.Project == "" || s.WakesByRequest() || s.Database != nil || s.Once() {
 		return false
 	}
 	p, _ := c.Projects.Get(s.Project)

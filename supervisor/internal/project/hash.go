@@ -58,7 +58,8 @@ func conflicts(c state.Cluster, hash string, s state.Service) bool {
 
 // sameContainers reports whether two definitions give containers that cannot be told apart.
 func (h *Host) sameContainers(active state.Spec, old state.Service, spec state.Spec, s state.Service) bool {
-	if portOf(old) != portOf(s) || old.HasStandby() != s.HasStandby() || len(old.Container.Mounts) != len(s.Container.Mounts) {
+	reachedAlike := portOf(old) == portOf(s) && old.IsInternal() == s.IsInternal() && old.HasStandby() == s.HasStandby()
+	if !reachedAlike || len(old.Container.Mounts) != len(s.Container.Mounts) {
 		return false
 	}
 	was := old.Container

@@ -48,11 +48,11 @@ func (s Side) checkAccessRules(c state.Cluster, spec state.Spec) error {
 	return nil
 }
 
-// sitesOf returns the services with x-ingress, by their names in the compose file.
+// sitesOf returns the services with hostnames, by their names in the compose file.
 func sitesOf(spec state.Spec) map[string]state.Service {
 	sites := map[string]state.Service{}
 	for _, s := range spec.Services {
-		if s.Ingress != nil {
+		if s.IsPublic() {
 			sites[s.LocalName()] = s
 		}
 	}

@@ -132,7 +132,7 @@ func speaksHTTP(in lbconfig.Ingress) bool {
 func (s *service) addIngress() {
 	in := s.Ingress
 	switch {
-	case in == nil:
+	case !s.IsPublic():
 		return
 	case len(in.Allow) > 0 || in.BasicAuth != "":
 		s.note("x-ingress", "no Ingress is written, because it would serve the site without allow and basic_auth; write one with your controller's access control")

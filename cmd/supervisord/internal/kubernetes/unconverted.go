@@ -83,6 +83,7 @@ func serviceGaps() map[string]gap {
 		"Ingress.Health.Status":       {"x-ingress.health.status", "a probe accepts the statuses 200 to 399"},
 		"Ingress.Health.Body":         {"x-ingress.health.body", "a probe ignores the body"},
 		"Ingress.Health.IgnoreErrors": {"x-ingress.health.ignore_errors", "Kubernetes never replaces a pod for errors in its responses"},
+		"Ingress.Internal":            {"x-ingress.internal", "a Service balances connections instead of requests; use a service mesh"},
 		"Ingress.Files":               {"x-ingress.files", "an Ingress serves no files; run a web server for them"},
 		"Ingress.Directives":          {"x-ingress.nginx", "custom directives, including any access rules, are not converted"},
 

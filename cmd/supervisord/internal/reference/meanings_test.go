@@ -64,7 +64,8 @@ func meanings() map[string]string {
 		"x-autoscale.unpark.exec":         "command run in a parked instance when it resumes",
 		"x-autoscale.unpark.http":         "path requested with GET on the `x-ingress` port when a parked instance resumes",
 
-		"x-ingress.hosts":       "hostnames of the site; `_` matches any. Required",
+		"x-ingress.hosts":       "hostnames of the site; `_` matches any. Required without `internal`",
+		"x-ingress.internal":    "balance the [calls of other containers](../service-discovery.md#balancing-requests) to `port` by request",
 		"x-ingress.port":        "container port. Required",
 		"x-ingress.health.path": "path that must return 2xx or 3xx (default: the port must accept connections)",
 		"x-ingress.health.type": "`http`, `tcp` or `grpc` " +
@@ -96,8 +97,8 @@ func meanings() map[string]string {
 			"(default: retry only requests that no instance received)",
 		"x-ingress.max_response_headers": fmt.Sprintf("maximum size of response headers (default %dk)", in.MaxResponseHeaders>>10),
 		"x-ingress.timeouts.connect":     fmt.Sprintf("timeout for connecting to an instance (default %s)", in.Timeouts.Connect),
-		"x-ingress.timeouts.read":        fmt.Sprintf("timeout between reads of a response (default %s)", in.Timeouts.Read),
-		"x-ingress.timeouts.send":        fmt.Sprintf("timeout between writes of a request (default %s)", in.Timeouts.Send),
+		"x-ingress.timeouts.read":        fmt.Sprintf("timeout between reads of a response (default %s, or 1h for calls)", in.Timeouts.Read),
+		"x-ingress.timeouts.send":        fmt.Sprintf("timeout between writes of a request (default %s, or 1h for calls)", in.Timeouts.Send),
 		"x-ingress.timeouts.queue":       "how long a request may wait in nginx during an overload, or `off` (default: `read`)",
 		"x-ingress.timeouts.websocket":   "WebSocket idle timeout (default: `read`)",
 		"x-ingress.protocol": "`fastcgi`, `uwsgi`, or `grpc` for instances that speak gRPC without TLS, " +

@@ -103,7 +103,7 @@ func (w *Waker) poll(ctx context.Context) findings {
 	found := findings{pending: map[string]state.WakeService{}, obstacle: err.Error()}
 	if errors.Is(err, errors.ErrUnsupported) {
 		for name, s := range c.Services() {
-			if s.Ingress != nil {
+			if s.WakesByRequest() {
 				found.pending[name] = w.cannotHold(name)
 			}
 		}
@@ -153,7 +153,7 @@ func anySiteMaySleep(c state.Cluster) bool {
 		p, _ := c.Projects.Get(view.Scope())
 		for _, s := range view.Spec.Services {
 			hasIdleTimeout := s.Idle > 0 || p.Idle > 0
-			if s.Ingress != nil && (hasIdleTimeout || (s.SidecarOf() != "" && c.MaySleep(s.Name))) {
+			if s.WakesByRequest() && (hasIdleTimeout || (s.SidecarOf() != "" && c.MaySleep(s.Name))) {
 				return true
 			}
 		}

@@ -12,6 +12,7 @@ export function Configuration({ detail: { image, ingress, definition: d } }) {
       <${Facts} of=${[
         ["Image", html`<code>${image}</code>`],
         ["Hostnames", list(ingress?.hosts)],
+        ["Calls by name", ingress?.internal && "Balanced by request"],
         ["Container port", ingress?.port],
         ["Health check", ingress?.health_path && html`<code>${ingress.health_path}</code>`],
         ["Load balancing", ingress?.balance],
