@@ -23,6 +23,7 @@ func mayImport() map[string][]string {
 		"internal/suggest":           nil,
 		"internal/sqltext":           nil,
 		"internal/helper/listener":   {"internal/ctxtime"},
+		"internal/helper/handover":   nil,
 		"internal/helper/origin":     {"internal/helper/listener"},
 		"internal/xattr":             nil,
 		"systemd":                    nil,
@@ -32,6 +33,7 @@ func mayImport() map[string][]string {
 		"supervisor/session":         nil,
 		"supervisor/relay": {
 			"internal/durable", "internal/ctxtime", "internal/helper/listener", "internal/helper/origin", "internal/helper/vip", "raftstore/pki",
+			"internal/helper/handover",
 		},
 		"supervisor/mirror":         {"internal/xattr"},
 		"supervisor/compose/values": nil,
@@ -153,7 +155,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/internal/containers/outdated": {"supervisor/state", "supervisor/tick"},
 		"supervisor/engine/relays": {
-			"supervisor/internal/containers/outdated",
+			"internal/ctxtime", "supervisor/internal/containers/outdated",
 			"internal/helper/selfimage", "internal/helper/vip", "supervisor/engine", "supervisor/engine/internal/helper",
 			"supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state",
 		},
@@ -238,9 +240,9 @@ func mayImport() map[string][]string {
 			"supervisor/internal/sidecar", "supervisor/internal/postgres/tunnel", "supervisor/state",
 		},
 
-		"internal/helper/vip": {"internal/helper/listener", "internal/helper/origin"},
+		"internal/helper/vip": {"internal/ctxtime", "internal/helper/handover", "internal/helper/listener", "internal/helper/origin"},
 		"supervisor/internal/names": {
-			"internal/ctxtime", "internal/durable", "internal/helper/vip", "supervisor/internal/follow", "supervisor/plan",
+			"internal/ctxtime", "internal/durable", "internal/helper/vip", "lbconfig", "supervisor/internal/follow", "supervisor/plan",
 			"supervisor/state",
 		},
 

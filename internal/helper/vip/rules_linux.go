@@ -96,6 +96,9 @@ func (t table) forwardTranslated() {
 
 // route adds the rules for one of the load balancer's addresses.
 func (t table) route(chain *nftables.Chain, own netip.Prefix, c Config) error {
+	if c.Calls.Port != 0 {
+		t.rule(chain, toAddress(own.Addr()), toPort(c.Calls.Port), []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}})
+	}
 	for _, p := range c.Ports {
 		if err := t.balance(chain, own, toPort(p.Port), p.Targets); err != nil {
 			return err

@@ -5,6 +5,7 @@ package vip
 import (
 	"errors"
 	"net/netip"
+	"syscall"
 
 	"github.com/supervisord/supervisord/internal/helper/origin"
 )
@@ -12,6 +13,8 @@ import (
 func install([]netip.Prefix, Config) error { return errors.ErrUnsupported }
 
 func forgetFlows(Config) error { return errors.ErrUnsupported }
+
+func deferPort(_, _ string, _ syscall.RawConn) error { return errors.ErrUnsupported }
 
 // SetRedirects requires Linux.
 func SetRedirects([]Redirect) error { return errors.ErrUnsupported }

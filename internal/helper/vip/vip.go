@@ -5,6 +5,8 @@
 // depend on any process. The container's process only applies the configuration that the
 // daemon sends. It starts with no targets, because addresses from an earlier run may belong
 // to other containers by now.
+//
+// The exception is the port of [Calls], whose connections the process carries to the host's nginx.
 package vip
 
 import (
@@ -44,6 +46,8 @@ type Config struct {
 	TCP   []Target `json:"tcp,omitempty"`
 	// Other applies to UDP and all remaining protocols.
 	Other []Target `json:"other,omitempty"`
+	// Calls overrides the targets of one TCP port while nginx is reachable.
+	Calls Calls `json:"calls,omitzero"`
 }
 
 // Port lists the targets of one TCP port.
@@ -95,19 +99,15 @@ func Apply(ctx context.Context, dir string, c Config) (addresses []netip.Prefix,
 // Serve applies the configurations that Apply sends to the caller's network namespace, until
 // ctx is canceled.
 func Serve(ctx context.Context, dir string) error {
-	path := filepath.Join(dir, socketName)
-	// A killed process leaves its socket behind.
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("control socket: %w", err)
-	}
-	var l net.ListenConfig
-	on, err := l.Listen(ctx, "unix", path)
+	on, err := listenUnix(ctx, filepath.Join(dir, socketName))
 	if err != nil {
 		return fmt.Errorf("control socket: %w", err)
 	}
 	defer on.Close()
 	stop := context.AfterFunc(ctx, func() { _ = on.Close() })
 	defer stop()
+	b := balancer{calls: carrier{dir: dir, log: slog.Default()}}
+	defer b.calls.running.Wait()
 	var tracing sync.WaitGroup
 	defer tracing.Wait()
 	whileServing, cancel := context.WithCancel(ctx)
@@ -118,7 +118,6 @@ func Serve(ctx context.Context, dir string) error {
 			slog.ErrorContext(ctx, "connections cannot be traced", "err", err)
 		}
 	})
-	var b balancer
 	for {
 		conn, err := listener.Accept(ctx, on, slog.Default())
 		if ctx.Err() != nil {
@@ -128,8 +127,16 @@ func Serve(ctx context.Context, dir string) error {
 			return fmt.Errorf("control socket: %w", err)
 		}
 		// The daemon notices a failed exchange and repeats it.
-		_ = errors.Join(b.handle(conn), conn.Close())
+		_ = errors.Join(b.handle(whileServing, conn), conn.Close())
 	}
+}
+
+func listenUnix(ctx context.Context, path string) (net.Listener, error) {
+	// A killed process leaves its socket behind.
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return new(net.ListenConfig).Listen(ctx, "unix", path)
 }
 
 // balancer is the state of Serve.
@@ -137,9 +144,10 @@ type balancer struct {
 	// active is nil until a configuration has been applied completely.
 	active    *Config
 	addresses []netip.Prefix
+	calls     carrier
 }
 
-func (b *balancer) handle(conn net.Conn) error {
+func (b *balancer) handle(ctx context.Context, conn net.Conn) error {
 	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
@@ -148,14 +156,14 @@ func (b *balancer) handle(conn net.Conn) error {
 		return err
 	}
 	var r response
-	if err := b.apply(c); err != nil {
+	if err := b.apply(ctx, c); err != nil {
 		r.Error = err.Error()
 	}
 	r.Addresses = b.addresses
 	return json.NewEncoder(conn).Encode(r)
 }
 
-func (b *balancer) apply(c Config) error {
+func (b *balancer) apply(ctx context.Context, c Config) error {
 	// The addresses change if the container is reconnected to a network.
 	addresses, err := ownAddresses()
 	if err != nil {
@@ -168,8 +176,18 @@ func (b *balancer) apply(c Config) error {
 	defer debug.FreeOSMemory()
 	b.active = nil
 	b.addresses = addresses
-	if err := install(b.addresses, c); err != nil {
-		return err
+	// The port is open before the rules lead to it, and until they lead elsewhere.
+	steps := []func() error{
+		func() error { return install(addresses, c) },
+		func() error { return b.calls.configure(ctx, c, addresses) },
+	}
+	if c.Calls.Port != 0 {
+		slices.Reverse(steps)
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
 	}
 	if err := forgetFlows(c); err != nil {
 		return fmt.Errorf("clear connection tracking entries: %w", err)

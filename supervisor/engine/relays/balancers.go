@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -43,13 +44,25 @@ func (e balancers) path(b names.Balancer) string { return filepath.Join(e.dir, b
 func (e balancers) List(ctx context.Context) (all []names.Container, err error) {
 	err = e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
 		list, err := e.find(ctx, api)
-		for _, c := range list {
-			b := names.Balancer{Service: c.Labels[labelService], Definition: c.Labels[labelDefinition]}
-			all = append(all, names.Container{Balancer: b, Running: c.State == container.StateRunning})
-		}
+		all = balancersAmong(list)
 		return err
 	})
 	return all, err
+}
+
+// balancersAmong returns one entry for each definition. A connector alone counts as a load balancer that is not running.
+func balancersAmong(list []container.Summary) (all []names.Container) {
+	for _, c := range list {
+		b := names.Balancer{Service: c.Labels[labelService], Definition: c.Labels[labelDefinition]}
+		at := slices.IndexFunc(all, func(k names.Container) bool { return k.Definition == b.Definition })
+		if at < 0 {
+			at, all = len(all), append(all, names.Container{Balancer: b})
+		}
+		if c.Labels[labelConnector] == "" {
+			all[at].Running = c.State == container.StateRunning
+		}
+	}
+	return all
 }
 
 func (e balancers) find(ctx context.Context, api *client.Client, more ...filters.KeyValuePair) ([]container.Summary, error) {
@@ -88,10 +101,7 @@ func (e balancers) translate(b names.Balancer, image string) helper.Spec {
 		Name: balancerName(b),
 		Config: container.Config{
 			Image: image, Entrypoint: []string{program, "relay"}, Cmd: []string{"--balance", "--dir", ownDir},
-			Env: []string{"GOMAXPROCS=1", "GOGC=25"},
-			Labels: map[string]string{
-				labelBalancer: e.dir, labelRelay: "", labelService: b.Service, labelDefinition: b.Definition,
-			},
+			Env: []string{"GOMAXPROCS=1", "GOGC=25"}, Labels: e.labels(b),
 		},
 		Network:      container.NetworkMode(b.Networks[0].Network),
 		Endpoint:     &dockernet.EndpointSettings{Aliases: b.Networks[0].Aliases},
@@ -99,22 +109,34 @@ func (e balancers) translate(b names.Balancer, image string) helper.Spec {
 		Sysctls:      map[string]string{"net.ipv4.ip_forward": "1"},
 		Mounts:       []mount.Mount{{Type: mount.TypeBind, Source: e.path(b), Target: ownDir}},
 	}
+	if b.Nginx.IsValid() {
+		// The service's port may be below 1024.
+		h.Capabilities = append(h.Capabilities, "NET_BIND_SERVICE")
+	}
 	if _, err := os.Stat("/proc/sys/net/ipv6"); err == nil {
 		h.Sysctls["net.ipv6.conf.all.forwarding"] = "1"
 	}
 	return h
 }
 
-// Remove implements names.Engine.
-func (e balancers) Remove(ctx context.Context, b names.Balancer) error {
-	err := e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
-		list, err := e.find(ctx, api, filters.Arg("label", labelDefinition+"="+b.Definition))
+func (e balancers) labels(b names.Balancer) map[string]string {
+	return map[string]string{labelBalancer: e.dir, labelRelay: "", labelService: b.Service, labelDefinition: b.Definition}
+}
+
+// removeContainers removes the containers of a load balancer that match the filters.
+func (e balancers) removeContainers(ctx context.Context, b names.Balancer, only ...filters.KeyValuePair) error {
+	return e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
+		list, err := e.find(ctx, api, append(only, filters.Arg("label", labelDefinition+"="+b.Definition))...)
 		for _, c := range list {
 			err = errors.Join(err, remove(ctx, api, c.ID))
 		}
 		return err
 	})
-	if err != nil {
+}
+
+// Remove implements names.Engine.
+func (e balancers) Remove(ctx context.Context, b names.Balancer) error {
+	if err := e.removeContainers(ctx, b); err != nil {
 		return fmt.Errorf("%s: %w", balancerName(b), err)
 	}
 	if !filepath.IsLocal(b.Definition) || b.Definition == "." {

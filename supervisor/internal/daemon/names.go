@@ -12,7 +12,11 @@ import (
 // namesOptions returns the options of the component that balances service names.
 func (s *Daemon) namesOptions(e *relays.Engine) *names.Options {
 	dir := filepath.Join(s.options.StateDir, "names")
-	return &names.Options{Engine: e.Balancers(dir), File: filepath.Join(dir, "redirects.json"), Ports: sample.Listening, Inbound: sample.Inbound}
+	status, _ := netip.ParseAddrPort(s.options.Nginx.Status) // already validated
+	return &names.Options{
+		Engine: e.Balancers(dir), File: filepath.Join(dir, "redirects.json"), Ports: sample.Listening, Inbound: sample.Inbound,
+		Connectors: e.Connectors(dir), NginxPort: status.Port(),
+	}
 }
 
 // hostAddresses returns the addresses of the cluster's hosts.

@@ -35,13 +35,19 @@ type Engine interface {
 	List(ctx context.Context) ([]Container, error)
 	// Start creates and starts a load balancer, replacing any with the same definition.
 	Start(ctx context.Context, b Balancer) error
-	// Remove removes a load balancer. It succeeds if there is none.
+	// Remove removes a load balancer with its connector. It succeeds if there is none.
 	Remove(ctx context.Context, b Balancer) error
 	// Apply activates a configuration and returns the load balancer's addresses.
 	Apply(ctx context.Context, b Balancer, c vip.Config) ([]netip.Prefix, error)
 	// Redirect replaces the redirects of an instance's container. It succeeds if the
 	// container is not running.
 	Redirect(ctx context.Context, container string, all []vip.Redirect) error
+}
+
+// Connectors manages the containers through which load balancers reach nginx.
+type Connectors interface {
+	// Connect starts the connector of a load balancer, unless it is running.
+	Connect(ctx context.Context, b Balancer) error
 }
 
 // Relays provides the status of this host's local proxies and gateway. Their manager calls
@@ -58,9 +64,11 @@ type Balancer struct {
 	// Definition is the hash of the settings that cannot change while it runs.
 	Service, Definition string
 	Networks            []state.Attachment
+	// Nginx is the address at which nginx accepts the service's calls. It is zero unless the service is internal.
+	Nginx netip.AddrPort
 }
 
-// Container is a load balancer as Docker reports it, without its networks.
+// Container is a load balancer as Docker reports it, without Networks and Nginx.
 type Container struct {
 	Balancer
 	Running bool
@@ -89,10 +97,11 @@ type Proxy struct {
 
 // Options configures Names. All fields are required.
 type Options struct {
-	Host    string
-	Cluster Cluster
-	Engine  Engine
-	Relays  Relays
+	Host       string
+	Cluster    Cluster
+	Engine     Engine
+	Connectors Connectors
+	Relays     Relays
 	// Prepare creates the networks of a spec.
 	Prepare func(ctx context.Context, spec state.Spec) error
 	// Containers returns false until Docker has listed the containers.
@@ -102,6 +111,8 @@ type Options struct {
 	// Inbound counts the connections that a process's container has accepted from the given
 	// addresses.
 	Inbound func(pid int, from []netip.Addr) (int, error)
+	// NginxPort is the port of nginx's status server, on which it also accepts calls.
+	NginxPort uint16
 	// File stores the addresses that clients may have resolved.
 	File string
 	Log  *slog.Logger

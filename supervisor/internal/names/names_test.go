@@ -88,6 +88,8 @@ type fakeBalancer struct {
 	Container
 	address netip.Addr
 	config  vip.Config
+	// connected is set while its connector runs.
+	connected bool
 }
 
 func newHost(t *testing.T) *host {
@@ -108,7 +110,7 @@ func (noRelays) Addresses() []netip.Addr                     { return nil }
 // restart replaces the daemon.
 func (h *host) restart(file string) {
 	h.Names = New(Options{
-		Host: "a", Cluster: h, Engine: h, File: file, Log: slog.New(slog.DiscardHandler),
+		Host: "a", Cluster: h, Engine: h, Connectors: h, File: file, Log: slog.New(slog.DiscardHandler),
 		Prepare:    func(context.Context, state.Spec) error { return nil },
 		Containers: func() ([]Local, bool) { return h.containers, !h.unlisted },
 		Ports:      h.listening,
@@ -139,6 +141,13 @@ func (h *host) Start(_ context.Context, b Balancer) error {
 	defer h.mu.Unlock()
 	h.running[b.Service] = &fakeBalancer{Container: Container{b, true}, address: address(100 + h.started)}
 	h.started++
+	return nil
+}
+
+func (h *host) Connect(_ context.Context, b Balancer) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.running[b.Service].connected = true
 	return nil
 }
 

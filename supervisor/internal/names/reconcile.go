@@ -7,21 +7,27 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/helper/vip"
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // describe returns the load balancer for a service on the given networks.
-func describe(cluster, service string, networks []state.Attachment) Balancer {
+func (n *Names) describe(c state.Cluster, service string, networks []state.Attachment) Balancer {
 	b := Balancer{Service: service}
 	h := sha256.New()
-	fmt.Fprintf(h, "%d %q %q", vip.Version, cluster, service)
+	fmt.Fprintf(h, "%d %q %q", vip.Version, c.ID, service)
+	if s, _ := c.Service(service); s.IsInternal() {
+		b.Nginx = netip.AddrPortFrom(lbconfig.CallAddress(service), n.NginxPort)
+		fmt.Fprintf(h, " %s", b.Nginx)
+	}
 	for _, a := range networks {
 		if len(a.Aliases) > 0 {
 			b.Networks = append(b.Networks, state.Attachment{Network: a.Network, Aliases: a.Aliases})
@@ -42,11 +48,11 @@ type catalog struct {
 	neighbors map[string]map[string]bool
 }
 
-func catalogOf(c state.Cluster) *catalog {
+func (n *Names) catalogOf(c state.Cluster) *catalog {
 	k := &catalog{generation: c.Generation(), balanced: map[string]bool{}, neighbors: map[string]map[string]bool{}}
 	on := map[string][]string{}
 	for name, s := range c.Services() {
-		b := describe(c.ID, name, s.Container.Networks)
+		b := n.describe(c, name, s.Container.Networks)
 		for _, a := range b.Networks {
 			on[a.Network] = append(on[a.Network], name)
 		}
@@ -108,7 +114,9 @@ func (v view) shouldBalance(service string, here []state.Instance, neighbors map
 	// Whatever has the names is left alone until an instance comes or goes, so that an upgrade
 	// or an adoption changes nothing.
 	scale, _ := v.Scales.Get(service)
-	return !scale.Stopped() && (ownChanges || (!own && clientComes))
+	s, _ := v.Service(service)
+	needsAddress := clientComes || (clients && s.IsInternal())
+	return !scale.Stopped() && (ownChanges || (!own && needsAddress))
 }
 
 // returns reports whether a service without instances may start on this host again. Clients on
@@ -154,13 +162,14 @@ func (n *Names) reconcile(ctx context.Context) error {
 		}
 	}
 	if n.catalog == nil || n.catalog.generation != v.Generation() {
-		n.catalog = catalogOf(v.Cluster)
+		n.catalog = n.catalogOf(v.Cluster)
 	}
 	exists := map[string]bool{}
 	for _, s := range n.snapshots("") {
 		exists[s.Service] = true
 	}
-	missing := n.mark(v.wanted(n.catalog, exists))
+	wanted := v.wanted(n.catalog, exists)
+	missing := n.mark(wanted)
 	var errs []error
 	// The host may have lost its leader while Docker listed the containers.
 	if v.current && n.Cluster.Connected() {
@@ -168,7 +177,7 @@ func (n *Names) reconcile(ctx context.Context) error {
 			errs = append(errs, n.retire(ctx, v, s))
 		}
 	}
-	return errors.Join(append(errs, n.startAll(ctx, v, missing))...)
+	return errors.Join(append(errs, n.startAll(ctx, v, missing), n.connectAll(ctx, wanted))...)
 }
 
 // list finds the load balancers in Docker and removes the broken ones.
@@ -345,7 +354,7 @@ func (n *Names) Await(ctx context.Context, service string, networks []state.Atta
 		err = errors.Join(err, n.routeService(ctx, service))
 	}
 	c, _ := n.Cluster.Current()
-	definition := describe(c.ID, service, networks).Definition
+	definition := n.describe(c, service, networks).Definition
 	has := slices.ContainsFunc(n.snapshots(service), func(s snapshot) bool { return s.Definition == definition && s.wanted && s.works() })
 	return has && plan.Balanced(c.For(service).Spec, service), err
 }

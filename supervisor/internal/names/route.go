@@ -178,6 +178,10 @@ func (n *Names) route(ctx context.Context, b *balancer) error {
 		return nil
 	}
 	config := configure(n.members(ctx, v, b.Service))
+	// A load balancer of an earlier definition may have no connector.
+	if s, _ := v.Service(b.Service); s.IsInternal() && b.Definition == n.describe(v.Cluster, s.Name, s.Container.Networks).Definition {
+		config.Calls = v.callsOf(s)
+	}
 	// Most state changes do not concern this service.
 	const checkEvery = 500 * time.Millisecond
 	if b.failing.IsZero() && time.Since(b.confirmed) < checkEvery && reflect.DeepEqual(config, b.config) {

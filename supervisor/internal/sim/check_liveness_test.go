@@ -351,6 +351,9 @@ func (w *world) unreachable(c state.Cluster, i state.Instance, on *machine) stri
 			return "missing from the load balancer of its name"
 		}
 	}
+	if s.IsInternal() && i.Revision == s.Hash && !on.balancesCalls(i.Service) {
+		return "called without nginx"
+	}
 	return ""
 }
 

@@ -73,7 +73,7 @@ func (w *world) assemble(h *simHost, p node.Parts) (*node.Node, []func(context.C
 	p.Disk = m.reportDisk
 	p.Releases.File = loadedFiles{composeFile(), w.sim}
 	p.Names = &names.Options{
-		Engine: m, File: filepath.Join(m.dir, "redirects.json"),
+		Engine: m, Connectors: m, File: filepath.Join(m.dir, "redirects.json"),
 		Ports:   func(int) ([]int, error) { return []int{4000}, nil },
 		Inbound: func(int, []netip.Addr) (int, error) { return 0, nil },
 	}
@@ -165,6 +165,8 @@ type nameBalancer struct {
 	names.Balancer
 	address netip.Addr
 	config  vip.Config
+	// connected is set once its connector runs.
+	connected bool
 }
 
 // leadsTo reports whether new connections may reach a container.
@@ -194,6 +196,26 @@ func (m *machine) Start(ctx context.Context, b names.Balancer) error {
 		m.balancers[b.Definition] = &nameBalancer{Balancer: b, address: netip.AddrFrom4([4]byte{172, 19, byte(m.started >> 8), byte(m.started)})}
 	})
 	return nil
+}
+
+// Connect implements names.Connectors.
+func (m *machine) Connect(_ context.Context, b names.Balancer) error {
+	m.world.locked(func() {
+		if k := m.balancers[b.Definition]; k != nil {
+			k.connected = true
+		}
+	})
+	return nil
+}
+
+// balancesCalls reports whether a service's name leads to nginx.
+func (m *machine) balancesCalls(service string) bool {
+	for _, k := range m.balancers {
+		if k.Service == service && k.connected && k.config.Calls.Port != 0 && !k.config.Calls.Refuse {
+			return true
+		}
+	}
+	return false
 }
 
 // Remove implements names.Engine.

@@ -172,6 +172,7 @@ func generate(seed uint64, forced []string) scenario {
 	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
 	sc = withSticky(sc, *g, slices.Contains(forced, "sticky"))
 	sc = withSleep(sc, *g, slices.Contains(forced, "sleep"))
+	sc = withCalls(sc, *g, slices.Contains(forced, "calls"))
 	sc = withRehearsal(sc, *g, slices.Contains(forced, "rehearsals"))
 	sc = withHooks(sc, *g, slices.Contains(forced, "hooks"))
 	return withDomains(sc, *g, slices.Contains(forced, "domains"))

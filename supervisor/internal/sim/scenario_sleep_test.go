@@ -230,7 +230,7 @@ func (m *sleepModel) checkSleep(before, after state.Cluster, _ state.Command) {
 			continue
 		}
 		for h := range after.Hosts.Values() {
-			if s.Ingress != nil && !h.IsLost() && time.Since(m.polled[m.hostNamed(h.Name)]) > reportLag {
+			if s.WakesByRequest() && !h.IsLost() && time.Since(m.polled[m.hostNamed(h.Name)]) > reportLag {
 				m.fail("sleep-needs-reports", "%s falls asleep without a report from %s", name, h.Name)
 			}
 		}

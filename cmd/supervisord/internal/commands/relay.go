@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -25,6 +26,7 @@ func Relay(e cli.Env) *cobra.Command {
 	refuse := false
 	balance := false
 	redirects := ""
+	nginx := ""
 	var keep bool
 	var acceptFor time.Duration
 	c := &cobra.Command{
@@ -42,6 +44,12 @@ func Relay(e cli.Env) *cobra.Command {
 				return relay.Refuse()
 			case balance:
 				return vip.Serve(cmd.Context(), o.Dir)
+			case nginx != "":
+				to, err := netip.ParseAddrPort(nginx)
+				if err != nil {
+					return fmt.Errorf("--connect: %w", err)
+				}
+				return vip.Connect(cmd.Context(), o.Dir, to, slog.New(slog.NewTextHandler(e.Err, nil)))
 			case redirects != "":
 				var all []vip.Redirect
 				if err := json.Unmarshal([]byte(redirects), &all); err != nil {
@@ -61,6 +69,7 @@ func Relay(e cli.Env) *cobra.Command {
 	c.Flags().DurationVar(&acceptFor, "accept", 0, "accept and close connections to the addresses in --listen for this long, and exit")
 	c.Flags().BoolVar(&keep, "lease", false, "close the database in this network namespace unless its standby confirms commits")
 	c.Flags().BoolVar(&balance, "balance", false, "balance the connections to this network namespace")
+	c.Flags().StringVar(&nginx, "connect", "", "open connections to this address of nginx for a load balancer")
 	c.Flags().StringVar(&redirects, "redirect", "", "set the redirects of this network namespace, as JSON, and exit")
 	c.Flags().BoolVar(&o.Tunnel, "tunnel", false, "carry connections to the loopback interface of a container")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory containing the relay's configuration")
