@@ -34,7 +34,7 @@ func (b *Nginx) EarlyHints(now time.Time) (services []string, err error) {
 	c, _ := b.Cluster.Current()
 	router := served.NewRouter(c)
 	for _, e := range broken {
-		if service := router.Service(e.Host, e.URI); service != "" {
+		if service := router.OfRequest(e.Client, e.Host, e.URI); service != "" {
 			services = append(services, service)
 		}
 	}

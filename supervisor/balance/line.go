@@ -79,7 +79,7 @@ func (f logFormat) read(text []byte) line {
 		}
 		asked = append(asked, address)
 	}
-	return line{at: e.Time, service: f.serviceAt(e.Host, e.URI, e.Time), text: printable(fmt.Sprintf(
+	return line{at: e.Time, service: f.serviceAt(e.Client, e.Host, e.URI, e.Time), text: printable(fmt.Sprintf(
 		"%s %s%s %d level=%s time=%s client=%s instance=%s request_id=%s",
 		cmp.Or(e.Method, "-"), e.Host, e.URI, e.Status, level(e.Status), e.Took, e.Client, cmp.Or(strings.Join(asked, ","), "-"), e.RequestID,
 	))}
@@ -87,8 +87,8 @@ func (f logFormat) read(text []byte) line {
 
 // serviceAt returns the service of a request. It returns "" for a request that is older than the
 // service's project, because another project had the hostname then.
-func (f logFormat) serviceAt(host, uri string, at time.Time) string {
-	if service := f.router.Service(host, uri); !at.Before(f.created[service]) {
+func (f logFormat) serviceAt(client, host, uri string, at time.Time) string {
+	if service := f.router.OfRequest(client, host, uri); !at.Before(f.created[service]) {
 		return service
 	}
 	return ""
@@ -120,8 +120,11 @@ func errorAt(text string) time.Time {
 	return time.Time{}
 }
 
-// errorRequest matches the request that an error refers to.
-var errorRequest = regexp.MustCompile(`, request: "[A-Z]+ ([^ "]*).*, host: "([^":]*)`)
+// errorRequest matches the request that an error refers to, and errorClient its client.
+var (
+	errorRequest = regexp.MustCompile(`, request: "[A-Z]+ ([^ "]*).*, host: "([^":]*)`)
+	errorClient  = regexp.MustCompile(`, client: ([^,]*)|$`)
+)
 
 func (f logFormat) readError(text string) line {
 	l := line{at: errorAt(text), text: printable(text)}
@@ -129,7 +132,7 @@ func (f logFormat) readError(text string) line {
 		l.text = printable(text[len(errorTime)+1:])
 	}
 	if m := errorRequest.FindStringSubmatch(text); m != nil {
-		l.service = f.serviceAt(m[2], m[1], l.at)
+		l.service = f.serviceAt(errorClient.FindStringSubmatch(text)[1], m[2], m[1], l.at)
 	}
 	return l
 }

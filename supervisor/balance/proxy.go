@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/lbconfig/logfile"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
@@ -26,6 +28,8 @@ func (b *Nginx) UntrustedProxy(now time.Time) (string, error) {
 	// nginx logs the peer's address there for each request whose header it drops.
 	forwarded := nginx.ForwardedLog(b.AccessLog)
 	peers, err := recentLines(forwarded, now)
+	// Calls keep their header.
+	peers = slices.DeleteFunc(peers, lbconfig.IsCallAddress)
 	if err != nil || len(peers) < proxyMinimum {
 		return "", err
 	}
@@ -40,7 +44,8 @@ func (b *Nginx) UntrustedProxy(now time.Time) (string, error) {
 			return "", err
 		}
 		for _, line := range lines {
-			if e, ok := accesslog.Read([]byte(line)); ok && now.Sub(e.Time).Abs() <= proxyWindow {
+			e, ok := accesslog.Read([]byte(line))
+			if ok && now.Sub(e.Time).Abs() <= proxyWindow && !lbconfig.IsCallAddress(e.Client) {
 				clients = append(clients, e.Client)
 			}
 		}

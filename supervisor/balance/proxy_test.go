@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
 func TestUntrustedProxy(t *testing.T) {
 	const proxy = "10.0.0.9"
 	from := func(n int) []string { return slices.Repeat([]string{proxy}, n) }
+	calls := slices.Repeat([]string{lbconfig.CallAddress("api").String()}, 100)
 	direct := func(n int) (all []string) {
 		for i := range n {
 			all = append(all, fmt.Sprintf("192.0.2.%d", i))
@@ -31,6 +33,8 @@ func TestUntrustedProxy(t *testing.T) {
 		{"many clients with the header", direct(100), direct(100), 0, ""},
 		{"too few requests", from(5), from(5), 0, ""},
 		{"trusted since", append(from(100), direct(200)...), from(100), 0, ""},
+		{"internal calls", calls, calls, 0, ""},
+		{"among internal calls", append(from(60), calls...), append(from(60), calls...), 0, proxy},
 		{"long ago", from(100), from(100), time.Hour, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

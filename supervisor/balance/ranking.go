@@ -59,7 +59,7 @@ func (r *ranker) scan(ctx context.Context, path string) error {
 			return false, false
 		}
 		anyRequest = anyRequest || ok
-		if ok && !e.Time.Before(r.query.Since) && r.form.serviceAt(e.Host, e.URI, e.Time) == r.query.Service {
+		if ok && !e.Time.Before(r.query.Since) && r.form.serviceAt(e.Client, e.Host, e.URI, e.Time) == r.query.Service {
 			r.tally.Count(r.by, e, line)
 		}
 		return false, ctx.Err() == nil

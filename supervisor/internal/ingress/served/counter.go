@@ -52,7 +52,7 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 		}
 		// A response from another address came from the status page or a custom location.
 		if !ours && (last.Address == "" || last.Unanswered()) {
-			service = k.router.Service(string(field(line, `,"host":"`)), string(field(line, `,"uri":"`)))
+			service = k.router.OfRequest(string(field(line, `,"remote_addr":"`)), string(field(line, `,"host":"`)), string(field(line, `,"uri":"`)))
 		}
 		if service == "" {
 			return

@@ -20,6 +20,7 @@ func cluster() state.Cluster {
 		"web": {Name: "web", Ingress: &lbconfig.Ingress{Hosts: []string{"shop.test"}}},
 		"api": {Name: "api", Ingress: &lbconfig.Ingress{Hosts: []string{"shop.test"}}},
 	}}
+	c.Spec.Services["api"].Ingress.Internal = &lbconfig.Internal{}
 	c.Spec.Services["api"].Ingress.Paths = []string{"/api"}
 	c.Spec.Services["web"].Ingress.Domains = &lbconfig.Domains{Path: "/domains"}
 	c.Domains = c.Domains.Put("customer.test", state.Domain{Certificate: state.Certificate{Fingerprint: "1"}}).
@@ -36,6 +37,11 @@ func line(host, uri string, status int, upstream, upstreamStatus string) string 
 		host, uri, status, upstream, upstreamStatus)
 }
 
+// call returns the line of a call that has the site's Host header and finds no instance.
+func call(service string) string {
+	return strings.Replace(line("shop.test", "/", 503, "", ""), "10.1.1.1", lbconfig.CallAddress(service).String(), 1)
+}
+
 func TestEachRequestCountsOnceForItsService(t *testing.T) {
 	for name, tc := range map[string]struct{ line, want string }{
 		"from an instance":  {line("shop.test", "/", 200, "10.0.0.1:1", "200"), "web: 1 sent, 0 errors, [1 0 0 0], 1 timed"},
@@ -49,6 +55,8 @@ func TestEachRequestCountsOnceForItsService(t *testing.T) {
 		"the status page":   {line("shop.test", "/status", 200, "127.0.0.1:9", "200"), ""},
 		"a customer's name": {line("customer.test", "/api/x", 503, "", ""), "api: 1 sent, 1 errors, [0 0 0 1], 0 timed"},
 		"another site":      {line("other.test", "/", 503, "", ""), ""},
+		"a call":            {call("api"), "api: 1 sent, 1 errors, [0 0 0 1], 0 timed"},
+		"a former call":     {call("gone"), ""},
 		"another format":    {`10.1.1.1 - - "GET / HTTP/1.1" 503` + "\n", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
