@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -23,6 +24,8 @@ const (
 	tableName = "supervisord"
 	// clientsChain drops a packet unless its sender is permitted.
 	clientsChain = "clients"
+	// hostsChain drops a packet unless its sender is a member.
+	hostsChain = "hosts"
 	// versionChain has one rule, whose comment identifies the table's contents.
 	versionChain = "version"
 
@@ -42,17 +45,20 @@ func (Kernel) Apply(r Rules) error {
 		return fmt.Errorf("nftables: %w", err)
 	}
 	t := table{conn, &nftables.Table{Family: nftables.TableFamilyINet, Name: tableName}}
-	digest := sha256.Sum256(fmt.Append(nil, r))
-	version := userdata.AppendString(nil, userdata.TypeComment, fmt.Sprintf("%x", digest[:8]))
-	if t.hasVersion(version) {
+	stored := r
+	stored.Private = nil
+	prefix := digest(fmt.Sprint(stored))
+	version := prefix + digest(fmt.Sprint(r.Private))
+	if active := t.version(); active == version || (r.Private == nil && strings.HasPrefix(active, prefix)) {
 		return nil
 	}
 	// Deleting a table that does not exist would fail the transaction.
 	conn.AddTable(t.Table)
 	conn.DelTable(t.Table)
 	conn.AddTable(t.Table)
-	conn.AddRule(&nftables.Rule{Table: t.Table, Chain: t.chain(versionChain), Exprs: verdict(expr.VerdictReturn), UserData: version})
-	err = errors.Join(t.permitClients(r), t.guardPublished(r), t.guardContainers(r))
+	comment := userdata.AppendString(nil, userdata.TypeComment, version)
+	conn.AddRule(&nftables.Rule{Table: t.Table, Chain: t.chain(versionChain), Exprs: verdict(expr.VerdictReturn), UserData: comment})
+	err = errors.Join(t.permitHosts(r), t.permitClients(r), t.guardPublished(r), t.guardContainers(r))
 	if err == nil {
 		err = conn.Flush()
 	}
@@ -67,10 +73,19 @@ type table struct {
 	*nftables.Table
 }
 
-// hasVersion reports whether the table is readable and has the given version.
-func (t table) hasVersion(version []byte) bool {
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:8])
+}
+
+// version returns the version of the active table, or "" if that is unreadable.
+func (t table) version() string {
 	rules, err := t.conn.GetRules(t.Table, &nftables.Chain{Name: versionChain})
-	return err == nil && len(rules) == 1 && bytes.Equal(rules[0].UserData, version)
+	if err != nil || len(rules) != 1 {
+		return ""
+	}
+	version, _ := userdata.GetString(rules[0].UserData, userdata.TypeComment)
+	return version
 }
 
 func (t table) chain(name string) *nftables.Chain {
@@ -102,8 +117,8 @@ func (t table) oneOf(kind nftables.SetDatatype, keys [][]byte) ([]expr.Any, erro
 	return []expr.Any{&expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID}}, nil
 }
 
-func (t table) permitClients(r Rules) error {
-	chain := t.chain(clientsChain)
+// permitMembers adds the rules that permit the cluster's hosts.
+func (t table) permitMembers(chain *nftables.Chain, r Rules) error {
 	permit := verdict(expr.VerdictReturn)
 	sources := map[family][][]byte{}
 	for _, m := range r.Members {
@@ -121,6 +136,22 @@ func (t table) permitClients(r Rules) error {
 	// An outgoing connection may have a protected port's number as its source port.
 	t.rule(chain, []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}, equals(directionReply)}, permit)
 	t.rule(chain, device(expr.MetaKeyIIFNAME, "lo"), permit)
+	return nil
+}
+
+func (t table) permitHosts(r Rules) error {
+	chain := t.chain(hostsChain)
+	err := t.permitMembers(chain, r)
+	t.rule(chain, []expr.Any{&expr.Counter{}}, verdict(expr.VerdictDrop))
+	return err
+}
+
+func (t table) permitClients(r Rules) error {
+	chain := t.chain(clientsChain)
+	if err := t.permitMembers(chain, r); err != nil {
+		return err
+	}
+	permit := verdict(expr.VerdictReturn)
 	// Docker may create a network at any time, so its bridges are matched by their prefix.
 	generated := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(bridgePrefix)...)}
 	for _, name := range r.Uplinks {
@@ -139,14 +170,21 @@ func (t table) permitClients(r Rules) error {
 // guardPublished filters before address translation, which covers both Docker's NAT rules and its proxy.
 func (t table) guardPublished(r Rules) error {
 	chain := t.hook("prerouting", nftables.ChainHookPrerouting)
-	ports := map[netip.Addr][][]byte{}
+	var published []netip.AddrPort
 	for _, p := range r.Ports {
-		at := p.Published
+		published = append(published, p.Published)
+	}
+	return errors.Join(t.guardAddresses(chain, published, clientsChain), t.guardAddresses(chain, r.Private, hostsChain))
+}
+
+func (t table) guardAddresses(chain *nftables.Chain, all []netip.AddrPort, senders string) error {
+	ports := map[netip.Addr][][]byte{}
+	for _, at := range all {
 		ports[at.Addr()] = append(ports[at.Addr()], binary.BigEndian.AppendUint16(nil, at.Port()))
 	}
 	for address, numbers := range ports {
 		f := familyOf(address)
-		if err := t.guard(chain, append(f.load(f.destination), equals(address.AsSlice()...)), numbers); err != nil {
+		if err := t.guard(chain, append(f.load(f.destination), equals(address.AsSlice()...)), numbers, senders); err != nil {
 			return err
 		}
 	}
@@ -172,15 +210,15 @@ func (t table) guardContainers(r Rules) error {
 		}
 	}
 	for bridge, numbers := range ports {
-		if err := t.guard(chain, device(expr.MetaKeyOIFNAME, bridge), numbers); err != nil {
+		if err := t.guard(chain, device(expr.MetaKeyOIFNAME, bridge), numbers, clientsChain); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// guard checks the sender of matching packets to the given TCP ports.
-func (t table) guard(chain *nftables.Chain, match []expr.Any, ports [][]byte) error {
+// guard lets the chain senders check the matching packets to the given TCP ports.
+func (t table) guard(chain *nftables.Chain, match []expr.Any, ports [][]byte, senders string) error {
 	isProtected, err := t.oneOf(nftables.TypeInetService, ports)
 	if err != nil {
 		return err
@@ -188,7 +226,7 @@ func (t table) guard(chain *nftables.Chain, match []expr.Any, ports [][]byte) er
 	t.rule(chain, match, []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals(unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
-	}, isProtected, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: clientsChain}})
+	}, isProtected, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: senders}})
 	return nil
 }
 

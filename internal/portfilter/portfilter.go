@@ -20,8 +20,8 @@ import (
 	"github.com/supervisord/supervisord/internal/durable"
 )
 
-// Rules lists the protected ports of a host and their permitted clients. The host itself and its
-// containers are always permitted.
+// Rules lists the protected ports of a host and their permitted clients. The host itself is always
+// permitted, and so are its containers except for Private.
 type Rules struct {
 	// Members maps a Raft server ID to the addresses of that host.
 	Members map[string]Member `json:"members"`
@@ -31,6 +31,10 @@ type Rules struct {
 	Bridges map[string]string `json:"bridges"`
 	// Uplinks lists the interfaces that are only named like Docker's bridges, such as br-lan.
 	Uplinks []string `json:"uplinks,omitempty"`
+	// Private lists the published ports, on any host, that this host's containers must not reach. Another host
+	// would take a container's connection for one of this host's nginx. The list is not saved. While it is nil,
+	// Kernel.Apply keeps a table whose other rules are up to date.
+	Private []netip.AddrPort `json:"-"`
 }
 
 // bridgePrefix starts the names that Docker generates for its bridges.

@@ -67,6 +67,22 @@ func instancePorts(c state.Cluster, host string) map[string]portfilter.Port {
 	return all
 }
 
+// privatePorts returns the ports that any host publishes for the instances of internal services. The result is never nil.
+func privatePorts(c state.Cluster) []netip.AddrPort {
+	all := []netip.AddrPort{}
+	for i := range c.Instances.Values() {
+		at, err := netip.ParseAddrPort(i.Address)
+		if i.IsAdopted() || err != nil {
+			continue
+		}
+		active, _ := c.Service(i.Service)
+		if own, _ := c.For(i.Service).OwnDefinition(i); own.IsInternal() || active.IsInternal() {
+			all = append(all, at)
+		}
+	}
+	return all
+}
+
 // portOf describes a container's target port that is published at an address.
 func portOf(at netip.AddrPort, target int, spec state.Container) portfilter.Port {
 	p := portfilter.Port{Published: at, Target: uint16(target)}

@@ -148,6 +148,7 @@ func (g *Guard) apply() (portfilter.Rules, bool) {
 	if current {
 		g.complete = true
 		maps.Copy(g.rules.Ports, instancePorts(c, g.Host))
+		g.rules.Private = privatePorts(c)
 	}
 	if !g.complete {
 		return portfilter.Rules{}, false

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/portfilter"
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -106,5 +107,20 @@ func TestFormerAddressIsForgotten(t *testing.T) {
 	m = withReported(m, []netip.Addr{netip.MustParseAddr("10.1.0.2")})
 	if got := fmt.Sprint(m.Reported, m.Observed); got != "[10.1.0.2] [10.9.9.9]" {
 		t.Error(got)
+	}
+}
+
+func TestInternalPortsOfAllHostsArePrivate(t *testing.T) {
+	r := &rig{cluster: twoHosts()}
+	r.cluster.Spec.Services = map[string]state.Service{"api": {Name: "api", Ingress: &lbconfig.Ingress{Port: 80, Internal: &lbconfig.Internal{}}}}
+	for id, address := range map[string]string{"a": "10.0.0.1:4001", "b": "10.0.0.2:4000"} {
+		r.cluster.Instances = r.cluster.Instances.Put(id, state.Instance{ID: id, Service: "api", Host: id, Address: address})
+	}
+	g := r.start(t, t.TempDir())
+	for _, r.stale = range []bool{false, true} {
+		if g.apply(); fmt.Sprint(r.applied.Private) != "[10.0.0.1:4001 10.0.0.2:4000]" {
+			t.Errorf("stale %v: got %v", r.stale, r.applied.Private)
+		}
+		r.cluster = state.New()
 	}
 }
