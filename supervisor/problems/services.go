@@ -338,14 +338,15 @@ func responseProblems(v View, name string) (all []Problem) {
 	if above := RuleOf(v.Cluster.Spec, ErrorRatio).Above; above > 0 && r.Errors/r.Requests >= above {
 		all = append(all, Problem{
 			Key: ErrorRatio, Severity: state.SeverityError, Subject: about.Service.Subject(name),
-			Summary: fmt.Sprintf("%.0f%% of requests to %s fail", 100*min(1, r.Errors/r.Requests), name), Hint: "supervisord logs " + name,
+			Summary: fmt.Sprintf("%.0f%% of requests to %s fail", 100*min(1, r.Errors/r.Requests), name),
+			Hint:    "supervisord logs " + name + backendsHint(v, name),
 		})
 	}
 	if above := RuleOf(v.Cluster.Spec, Latency).Above; above > 0 && r.P95 >= above {
 		all = append(all, Problem{
 			Key: Latency, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 			Summary: fmt.Sprintf("the p95 latency of %s is %s", name, state.Brief(time.Duration(r.P95*float64(time.Second)))),
-			Hint:    "supervisord why " + name + " shows its resource usage",
+			Hint:    "supervisord why " + name + " shows its resource usage" + backendsHint(v, name),
 		})
 	}
 	return all

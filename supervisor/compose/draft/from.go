@@ -59,6 +59,8 @@ type conversion struct {
 	done map[string]bool
 	// retired is the set of services that x-ingress replaces. It may be nil.
 	retired map[string]bool
+	// calls lists the requests of a proxy that stays.
+	calls []call
 	// err is the first error of an edit. Later edits do nothing.
 	err error
 }
@@ -76,6 +78,7 @@ func convert(src Source, o Options, check func([]byte) error) (File, error) {
 	if err := c.route(); err != nil {
 		return File{}, err
 	}
+	c.balanceCalls()
 	if c.Email != "" && c.get("x-supervisor", "tls") == nil {
 		c.actionf("--email was not used, because it applies only to a site that already has HTTPS: "+
 			"to turn HTTPS on, set x-ingress.tls to auto and x-supervisor.tls.email to %s", c.Email)
@@ -106,7 +109,7 @@ func servicesOf(src Source) []service {
 
 // route decides how requests reach the application, and edits the file for it.
 func (c *conversion) route() error {
-	named := filter(c.services, func(s service) bool { return s.Name == c.Service || (c.Service == "" && s.Ingress != nil) })
+	named := filter(c.services, func(s service) bool { return s.Name == c.Service || (c.Service == "" && s.IsPublic()) })
 	if c.Service != "" && len(named) == 0 {
 		return fmt.Errorf("the file has no service %q", c.Service)
 	}

@@ -180,13 +180,16 @@ func (c *conversion) scaleBehind(p ownProxy) {
 		}
 		c.scale(c.unpublish(s, port))
 	}
+	for _, to := range p.config.HTTP {
+		c.calls = append(c.calls, call{p.Name, to})
+	}
 }
 
 // leave lets a proxy keep its host ports, and scales the applications behind it.
 func (c *conversion) leave(p ownProxy, why error) {
 	c.done[p.Name] = true
-	c.notef("%s keeps receiving requests directly, and the site has no x-ingress, because %v", p.title(), why)
-	c.note("without x-ingress, supervisord neither manages the site's certificates nor judges releases by its requests: to use x-ingress, move the proxy's routes there and remove the proxy")
+	c.notef("%s keeps receiving requests directly, and the site has no x-ingress.hosts, because %v", p.title(), why)
+	c.note("without x-ingress.hosts, supervisord does not manage the site's certificates: to use that key, move the proxy's routes there and remove the proxy")
 	if len(c.src.Project.Spec.Nginx.Listen) == 0 && (p.Name == "" || p.publishes("80")) {
 		port := 8480
 		for slices.ContainsFunc(c.services, func(s service) bool {

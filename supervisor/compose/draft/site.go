@@ -65,6 +65,8 @@ func (c *conversion) reachable(s service, port int) error {
 		return fmt.Errorf("%s is a database and does not serve HTTP: specify the web service with --service", s.Name)
 	case slices.ContainsFunc(s.Container.Networks, func(a state.Attachment) bool { return a.Network == "host" }):
 		return fmt.Errorf("%s has network_mode: host, so its instances cannot have their own ports: remove network_mode", s.Name)
+	case s.Ingress != nil:
+		return fmt.Errorf("%s has an x-ingress for internal calls: to publish it, add hosts there", s.Name)
 	case port == 0:
 		return fmt.Errorf("%s declares no HTTP port: use --port to specify the container port that receives requests", s.Name)
 	}

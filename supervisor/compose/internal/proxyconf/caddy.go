@@ -19,7 +19,12 @@ func Caddy(text string, env map[string]string) Config {
 		switch d.name {
 		case "reverse_proxy", "php_fastcgi", "to":
 			for _, to := range slices.DeleteFunc(slices.Clone(d.args), isMatcher) {
-				c.Upstreams = appendNew(c.Upstreams, address(strings.TrimPrefix(to, "http://"), 80))
+				a := address(strings.TrimPrefix(to, "http://"), 80)
+				c.Upstreams = appendNew(c.Upstreams, a)
+				// A transport can select another protocol.
+				if d.name == "reverse_proxy" && !strings.Contains(text, "transport") {
+					c.HTTP = appendNew(c.HTTP, a)
+				}
 			}
 		case "remote_ip":
 			c.ByAddress = appendNew(c.ByAddress, d.name)

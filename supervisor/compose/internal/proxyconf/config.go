@@ -26,6 +26,8 @@ type Config struct {
 	// Upstreams lists every address that receives requests, including the
 	// addresses of routes that have obstacles.
 	Upstreams []Address
+	// HTTP lists the Upstreams that the proxy resolves by name, and that get plain HTTP/1.1.
+	HTTP []Address
 	// TLS reports whether the proxy terminates TLS. Email is its ACME contact.
 	TLS   bool
 	Email string

@@ -52,6 +52,9 @@ func Nginx(text string, env map[string]string) Config {
 			to, _ := n.targets(d.arg(0))
 			for _, a := range to {
 				n.Upstreams = appendNew(n.Upstreams, a)
+				if d.name == "proxy_pass" && strings.HasPrefix(d.arg(0), "http://") {
+					n.HTTP = appendNew(n.HTTP, a)
+				}
 			}
 		}
 	})

@@ -1,0 +1,86 @@
+package draft
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/compose/internal/proxyconf"
+)
+
+// grpcPort is the conventional port of gRPC, whose clients may also take an http URL.
+const grpcPort = 50051
+
+// call is an address to which a service sends plain HTTP/1.1 requests.
+type call struct {
+	from string
+	to   proxyconf.Address
+}
+
+// callsInVariables returns the calls that the URLs in a service's variables reveal.
+func callsInVariables(s service) (all []call) {
+	env := s.env()
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		u, err := url.Parse(env[name])
+		if err != nil || (u.Scheme != "http" && u.Scheme != "ws") || strings.Contains(strings.ToLower(name), "grpc") {
+			continue
+		}
+		port, err := strconv.Atoi(u.Port())
+		if err != nil {
+			port = 80
+		}
+		all = append(all, call{s.Name, proxyconf.Address{Host: u.Hostname(), Port: port}})
+	}
+	return all
+}
+
+// mayServeHTTP reports whether a port is plausible for plain HTTP. No instance becomes ready if it does not listen there.
+func (s service) mayServeHTTP(port int) bool {
+	declared := slices.Concat(s.Container.Expose, s.built.expose)
+	for _, p := range s.Container.Ports {
+		declared = append(declared, strconv.Itoa(int(p.Target)))
+	}
+	isDeclared := slices.ContainsFunc(declared, func(text string) bool { return strings.TrimSuffix(text, "/tcp") == strconv.Itoa(port) })
+	return port != grpcPort && port != 443 && (isDeclared || len(declared) == 0)
+}
+
+// balanceCalls sets x-ingress.internal for the applications that other services are known to call over HTTP.
+func (c *conversion) balanceCalls() {
+	all := c.calls
+	for _, s := range c.services {
+		if s.serves() && !c.retired[s.Name] {
+			all = append(all, callsInVariables(s)...)
+		}
+	}
+	for _, k := range all {
+		s, ok := c.named(k.to.Host)
+		if !ok || s.Name == k.from || s.role != application || s.Ingress != nil || !s.mayServeHTTP(k.to.Port) {
+			continue
+		}
+		// The key does not suit every network, for example one with internal: true.
+		trial := *c
+		if !trial.setInternal(s, k.to.Port) || trial.err != nil || c.check(trial.Text) != nil {
+			continue
+		}
+		c.Text = trial.Text
+		c.notef("%s calls %s over HTTP on port %d, so x-ingress.internal balances those requests and avoids instances that fail", k.from, s.Name, k.to.Port)
+	}
+}
+
+// setInternal adds the key, and reports whether the service lacked it and has no ingress on another port.
+func (c *conversion) setInternal(s service, port int) bool {
+	at := []string{"services", s.Name, "x-ingress"}
+	number := strconv.Itoa(port)
+	in := c.get(at...)
+	if in == nil {
+		c.setOwn(with(with(mapping(), "internal", scalar("true")), "port", scalar(number)), s, "x-ingress")
+		return true
+	}
+	if own := lookup(in, "port"); own == nil || own.Value != number || lookup(in, "internal") != nil {
+		return false
+	}
+	c.set(scalar("true"), append(at, "internal")...)
+	return true
+}
