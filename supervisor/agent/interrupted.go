@@ -53,16 +53,24 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 	if err != nil {
 		return err
 	}
-	if len(jobs) > 0 {
-		// If a container has taken its time and exited cleanly, the jobs have probably finished since they were last read.
-		after, err := a.Engine.Inspect(ctx, k.ID)
-		a.warnUnreadWork(ctx, k, err)
-		if after.ExitCode != 0 || readAt.Sub(signaled) < promptExit {
-			e.Names = jobs[:min(len(jobs), maxNamedJobs)]
-			if after.ExitCode == 0 {
-				e.Reason = "it exited immediately with code 0, so the jobs may also have just finished"
-			}
+	if len(jobs) == 0 && e.Count == 0 {
+		return nil
+	}
+	after, err := a.Engine.Inspect(ctx, k.ID)
+	a.warnUnreadWork(ctx, k, err)
+	// If a container has taken its time and exited cleanly, the jobs have probably finished since they were last read.
+	if len(jobs) > 0 && (after.ExitCode != 0 || readAt.Sub(signaled) < promptExit) {
+		e.Names = jobs[:min(len(jobs), maxNamedJobs)]
+		if after.ExitCode == 0 {
+			e.Reason = "it exited immediately with code 0, so the jobs may also have just finished"
 		}
+	}
+	// Unlike nginx, other callers keep idle connections open, which a server closes when it shuts down cleanly.
+	active, _ := c.Service(i.Service)
+	own := definitionOf(c, i, k)
+	bypassesNginx := own.Ingress == nil || (own.IsInternal() && !active.IsInternal())
+	if bypassesNginx && after.ExitCode == 0 {
+		e.Count = 0
 	}
 	if e.Count == 0 && len(e.Names) == 0 {
 		return nil
