@@ -15,7 +15,7 @@ services:
   web:
     image: django-notes:1
     restart: always
-    expose: ["8000"]
+    x-ingress: {internal: true, port: 8000}
     environment: &environment
       DB_PASSWORD: "${DB_PASSWORD:?}"
     depends_on: &dependencies

@@ -145,6 +145,12 @@ func (r *Rig) Start(ctx context.Context) error {
 	}, wait.Every(20*time.Millisecond))
 }
 
+// StopNginx shuts nginx down gracefully.
+func (r *Rig) StopNginx(ctx context.Context) error { return r.nginx.Stop(ctx) }
+
+// StartNginx starts nginx again after StopNginx.
+func (r *Rig) StartNginx(ctx context.Context) error { return r.nginx.Start(ctx) }
+
 // well reports whether the daemon is healthy, and records its cluster ID.
 func (r *Rig) well(ctx context.Context) bool {
 	if _, err := r.Client.Liveness(ctx); err != nil {

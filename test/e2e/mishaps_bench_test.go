@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/arrivals"
 )
 
@@ -31,6 +32,8 @@ func BenchmarkMishaps(b *testing.B) {
 		// sickness is the query of /fall-sick, and release has the variables of a new revision.
 		sickness, release string
 		noLua             bool
+		// behind puts a front end before the service, which gets these keys. HAProxy bypasses the front end.
+		behind string
 	}{
 		{name: "instance-fails", replicas: 3, rate: 30, sickness: "kind=fail"},
 		{name: "instance-hangs", replicas: 3, rate: 30, sickness: "kind=hang"},
@@ -43,6 +46,11 @@ func BenchmarkMishaps(b *testing.B) {
 		{name: "release-good", replicas: 3, rate: 30, release: "VERSION: two"},
 		{name: "nolua-instance", replicas: 3, rate: 30, sickness: "kind=fail", noLua: true},
 		{name: "nolua-release", replicas: 3, rate: 30, release: "BROKEN: /", noLua: true},
+		{name: "internal-fails", replicas: 3, rate: 30, sickness: "kind=fail", behind: internalKey},
+		{name: "internal-hangs", replicas: 3, rate: 30, sickness: "kind=hang", behind: internalKey},
+		{name: "internal-release", replicas: 3, rate: 30, release: "BROKEN: /", behind: internalKey},
+		{name: "internal-good", replicas: 3, rate: 30, release: "VERSION: two", behind: internalKey},
+		{name: "by-name-fails", replicas: 3, rate: 30, sickness: "kind=fail", behind: "expose: [4000]"},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			m := newMishapRig(b, c.rate)
@@ -54,11 +62,15 @@ func BenchmarkMishaps(b *testing.B) {
 				m.Flags = append(m.Flags, "--nginx-reload")
 			}
 			file := func(variables string) string {
-				return fmt.Sprintf(mishapFile, m.name, buildApp(b), c.replicas, `START_SECONDS: "5", `+variables)
+				variables = `START_SECONDS: "5", ` + variables
+				if c.behind != "" {
+					return tiersFile(m.name, buildApp(b), c.behind, variables)
+				}
+				return fmt.Sprintf(mishapFile, m.name, buildApp(b), c.replicas, variables)
 			}
 			m.check(m.WriteCompose(file("")))
 			m.check(m.Start(m.ctx))
-			m.ready(c.replicas)
+			m.event(state.EventReleaseHealthy, "revision 1")
 			m.measure(func() {
 				if c.release == "" {
 					m.fallSick(c.sickness)

@@ -39,6 +39,26 @@ const overloadFile = `services:
 // overloaded site completes. The requests are spread over all three nginx. See BenchmarkMishaps in test/e2e.
 func TestMishaps(t *testing.T) {
 	testenv.Full(t)
+	s := bootMishaps(t)
+	first := s.Hosts[0]
+	s.deployText(first, fmt.Sprintf(mishapFile, ""))
+
+	s.countHurt("a broken release", 1, func() { s.rollsBack(fmt.Sprintf(mishapFile, "/")) })
+	s.countHurt("a sick instance", 1, func() { s.exec(first, "curl", "-fsS", "http://127.0.0.1/fall-sick?kind=fail") })
+	s.Log(s.exec(first, "supervisord", "events"))
+
+	s.deployText(first, fmt.Sprintf(overloadFile, ""))
+	queued := s.overload()
+	s.deployText(first, fmt.Sprintf(overloadFile, "queue: off"))
+	plain := s.overload()
+	s.Logf("five times the capacity: %.1f requests/s are completed with the queue, and %.1f without", queued, plain)
+	if queued <= plain {
+		s.Error("the queue does not help")
+	}
+}
+
+// bootMishaps returns a cluster of three hosts that has the image mishaps:1.
+func bootMishaps(t *testing.T) *scene {
 	s := bootWith(t, 3, false)
 	s.install()
 	first := s.Hosts[0]
@@ -49,24 +69,14 @@ func TestMishaps(t *testing.T) {
 	s.eventually("three voters", 3*time.Minute, s.voters(3))
 	s.must(first.Copy(s.Context(), s.build(module+"test/e2e/testdata/app", "app", ""), "/root/app", "755"))
 	s.exec(first, "sh", "-c", `tar -cC /root app | docker import -c 'ENTRYPOINT ["/app"]' - mishaps:1`)
-	s.deployText(first, fmt.Sprintf(mishapFile, ""))
+	return s
+}
 
-	s.countHurt("a broken release", func() {
-		out, err := first.Feed(s.Context(), strings.NewReader(fmt.Sprintf(mishapFile, "/")), "supervisord", "deploy", "-f", "-")
-		if err == nil || !strings.Contains(err.Error(), "rolled back") {
-			s.Fatalf("the release was not rolled back: %v\n%s", err, out)
-		}
-	})
-	s.countHurt("a sick instance", func() { s.exec(first, "curl", "-fsS", "http://127.0.0.1/fall-sick?kind=fail") })
-	s.Log(s.exec(first, "supervisord", "events"))
-
-	s.deployText(first, fmt.Sprintf(overloadFile, ""))
-	queued := s.overload()
-	s.deployText(first, fmt.Sprintf(overloadFile, "queue: off"))
-	plain := s.overload()
-	s.Logf("five times the capacity: %.1f requests/s are completed with the queue, and %.1f without", queued, plain)
-	if queued <= plain {
-		s.Error("the queue does not help")
+// rollsBack deploys a file whose release must fail.
+func (s *scene) rollsBack(file string) {
+	out, err := s.Hosts[0].Feed(s.Context(), strings.NewReader(file), "supervisord", "deploy", "-f", "-")
+	if err == nil || !strings.Contains(err.Error(), "rolled back") {
+		s.Fatalf("the release was not rolled back: %v\n%s", err, out)
 	}
 }
 
@@ -94,10 +104,10 @@ func (s *scene) shopLoad(schedule arrivals.Schedule) arrivals.Load {
 	return load
 }
 
-// countHurt causes a mishap under load, and logs the hurt requests.
-func (s *scene) countHurt(name string, mishap func()) {
+// countHurt causes a mishap under load once each host has a number of instances, and logs the hurt requests.
+func (s *scene) countHurt(name string, each int, mishap func()) {
 	const lead, slow = 10 * time.Second, 2 * time.Second
-	s.eventually("one instance on each host", 3*time.Minute, s.spread(1))
+	s.eventually("the instances are spread", 3*time.Minute, s.spread(each))
 	load := s.shopLoad(arrivals.Schedule{{Rate: 30, For: time.Hour}})
 	ctx, stop := context.WithCancel(s.Context())
 	defer stop()

@@ -39,6 +39,9 @@ func main() {
 		serveShop()
 		return
 	}
+	if backend := os.Getenv("BACKEND"); backend != "" {
+		log.Fatal(serveFront(backend))
+	}
 	if os.Getenv("NAMED") != "" {
 		log.Fatal(serveNamed(name))
 	}
