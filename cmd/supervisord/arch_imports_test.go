@@ -72,7 +72,7 @@ func mayImport() map[string][]string {
 			"supervisor/compose/values", "supervisor/plan", "supervisor/problems", "supervisor/state",
 		},
 		"supervisor/compose/watch": {"supervisor/compose", "supervisor/state"},
-		"supervisor/compose/draft": {"internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/state"},
+		"supervisor/compose/draft": {"internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/plan", "supervisor/state"},
 
 		"supervisor/compose/internal/proxyconf": nil,
 		"supervisor/internal/storage/tempname":  nil,

@@ -3,15 +3,21 @@ package draft
 import (
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/compose/internal/proxyconf"
+	"github.com/supervisord/supervisord/supervisor/plan"
 )
 
-// grpcPort is the conventional port of gRPC, whose clients may also take an http URL.
+// grpcPort is the conventional port of gRPC.
 const grpcPort = 50051
+
+// otherClients matches the variables of clients that take an http URL, but speak gRPC, use a forward proxy or upgrade
+// the connection to another protocol.
+var otherClients = regexp.MustCompile(`(?i)grpc|otel|otlp|proxy|docker`)
 
 // call is an address to which a service sends plain HTTP/1.1 requests.
 type call struct {
@@ -19,19 +25,21 @@ type call struct {
 	to   proxyconf.Address
 }
 
-// callsInVariables returns the calls that the URLs in a service's variables reveal.
-func callsInVariables(s service) (all []call) {
+// callsInVariables returns the calls that the URLs in a service's variables reveal. It omits third-party software,
+// whose protocols are unknown.
+func (c *conversion) callsInVariables(s service) (all []call) {
 	env := s.env()
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		u, err := url.Parse(env[name])
-		if err != nil || (u.Scheme != "http" && u.Scheme != "ws") || strings.Contains(strings.ToLower(name), "grpc") {
+		if err != nil || (u.Scheme != "http" && u.Scheme != "ws") || otherClients.MatchString(name) {
 			continue
 		}
-		port, err := strconv.Atoi(u.Port())
-		if err != nil {
-			port = 80
+		to, _ := c.named(u.Hostname())
+		isOwn := to.built.found || backNames.MatchString(to.Name)
+		// Without a port in the URL, another variable may have it.
+		if port, err := strconv.Atoi(u.Port()); err == nil && isOwn {
+			all = append(all, call{s.Name, proxyconf.Address{Host: u.Hostname(), Port: port}})
 		}
-		all = append(all, call{s.Name, proxyconf.Address{Host: u.Hostname(), Port: port}})
 	}
 	return all
 }
@@ -51,12 +59,16 @@ func (c *conversion) balanceCalls() {
 	all := c.calls
 	for _, s := range c.services {
 		if s.serves() && !c.retired[s.Name] {
-			all = append(all, callsInVariables(s)...)
+			all = append(all, c.callsInVariables(s)...)
 		}
 	}
 	for _, k := range all {
 		s, ok := c.named(k.to.Host)
 		if !ok || s.Name == k.from || s.role != application || s.Ingress != nil || !s.mayServeHTTP(k.to.Port) {
+			continue
+		}
+		// A service without a stable address may rely on its callers' addresses.
+		if !plan.Balanced(c.src.Project.Spec, s.Name) {
 			continue
 		}
 		// The key does not suit every network, for example one with internal: true.
