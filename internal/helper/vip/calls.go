@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
@@ -22,6 +23,9 @@ type Calls struct {
 	Port int `json:"port"`
 	// Refuse refuses new connections, so that a caller that waits for the port does not get nginx's errors.
 	Refuse bool `json:"refuse,omitempty"`
+	// Starting treats nginx as unreachable, because it has no instance yet. Services that need each other to
+	// become ready would otherwise never start.
+	Starting bool `json:"starting,omitempty"`
 }
 
 const (
@@ -30,6 +34,9 @@ const (
 	nginxWait = 3 * time.Second
 	// nginxRetry is the interval between the attempts to reach nginx.
 	nginxRetry = 20 * time.Millisecond
+	// endDelay is how long the end of a caller's data is held back while a response is due. nginx drops a request
+	// whose caller has closed the connection, but a server would still get it.
+	endDelay = 500 * time.Millisecond
 	// copyBuffer is the size of the buffer for each direction of a connection.
 	copyBuffer = 16 << 10
 )
@@ -114,11 +121,21 @@ func (k *carrier) carry(ctx context.Context, caller *net.TCPConn) {
 // awaitNginx returns a connection to nginx. It waits only at the start of an outage, and only while the port leads to nginx.
 func (k *carrier) awaitNginx(ctx context.Context, port int) (*net.TCPConn, error) {
 	for {
-		c, err := dialNginx(ctx, k.dir)
+		c, err := k.tryNginx(ctx)
 		if !k.mayWait(ctx, port, err) || ctxtime.Sleep(ctx, nginxRetry) != nil {
 			return c, err
 		}
 	}
+}
+
+func (k *carrier) tryNginx(ctx context.Context) (*net.TCPConn, error) {
+	k.mu.Lock()
+	starting := k.config.Calls.Starting
+	k.mu.Unlock()
+	if starting {
+		return nil, errors.New("no instance is ready")
+	}
+	return dialNginx(ctx, k.dir)
 }
 
 // mayWait records the outcome of an attempt to reach nginx, and reports whether to try again.
@@ -131,7 +148,7 @@ func (k *carrier) mayWait(ctx context.Context, port int, err error) bool {
 	}
 	if k.failing.IsZero() {
 		k.failing = time.Now()
-		k.log.WarnContext(ctx, "nginx is unreachable, so calls will go directly to the instances", "err", err)
+		k.log.WarnContext(ctx, "nginx cannot serve calls, which will go directly to the instances", "err", err)
 	}
 	return k.config.Calls.Port == port && time.Since(k.failing) < nginxWait
 }
@@ -174,41 +191,56 @@ func (k *carrier) targetsInTurn(own netip.Addr, port int) (all []netip.Addr) {
 
 // join copies data in both directions until both have ended. A failure on either side resets the other, so that a
 // partial message is never mistaken for a complete one.
-func join(ctx context.Context, a, b *net.TCPConn) {
-	defer a.Close()
-	defer b.Close()
+func join(ctx context.Context, caller, server *net.TCPConn) {
+	defer caller.Close()
+	defer server.Close()
 	abort := func() {
-		reset(a)
-		reset(b)
+		reset(caller)
+		reset(server)
 	}
 	defer context.AfterFunc(ctx, abort)()
-	var directions sync.WaitGroup
-	directions.Go(func() { pass(a, b) })
-	pass(b, a)
-	directions.Wait()
+	var isResponseDue atomic.Bool
+	untilServerEnds, serverEnded := context.WithCancel(ctx)
+	var requests sync.WaitGroup
+	requests.Go(func() {
+		if !pass(server, caller, func() { isResponseDue.Store(true) }) {
+			return
+		}
+		if isResponseDue.Load() {
+			_ = ctxtime.Sleep(untilServerEnds, endDelay)
+		}
+		endWrites(server)
+	})
+	if pass(caller, server, func() { isResponseDue.Store(false) }) {
+		endWrites(caller)
+	}
+	serverEnded()
+	requests.Wait()
 }
 
-// pass copies one direction, and forwards its end.
-func pass(to, from *net.TCPConn) {
+// pass copies one direction, and reports whether it has ended without a failure. It calls got before each write.
+func pass(to, from *net.TCPConn, got func()) (hasEnded bool) {
 	// io.Copy would hold two kernel pipes for each idle connection.
 	buffer := make([]byte, copyBuffer)
 	for {
 		n, err := from.Read(buffer)
 		if errors.Is(err, io.EOF) {
-			// This fails only if the other side is gone, which the other direction forwards.
-			_ = to.CloseWrite()
-			return
+			return true
 		}
 		if err != nil {
 			reset(to)
-			return
+			return false
 		}
+		got()
 		if _, err := to.Write(buffer[:n]); err != nil {
 			// The other direction still forwards a response that came before the failure.
-			return
+			return false
 		}
 	}
 }
+
+// endWrites fails only if the peer is gone, which the other direction forwards.
+func endWrites(c *net.TCPConn) { _ = c.CloseWrite() }
 
 // reset closes a connection with a reset. It fails only if the connection is already closed.
 func reset(c *net.TCPConn) { _ = errors.Join(c.SetLinger(0), c.Close()) }

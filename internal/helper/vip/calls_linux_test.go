@@ -100,6 +100,20 @@ func TestCallWaitsForARestartOfNginx(t *testing.T) {
 	}
 }
 
+func TestRequestArrivesWellBeforeItsCallersEnd(t *testing.T) {
+	r := newCallRig(t)
+	ended := make(chan time.Time, 1)
+	r.startNginx(func(c *net.TCPConn) {
+		echoWithSender(c)
+		ended <- time.Now()
+	})
+	sent := time.Now()
+	r.dial("order")
+	if waited := (<-ended).Sub(sent); waited < endDelay {
+		t.Errorf("the end arrived after %s", waited)
+	}
+}
+
 func TestResetIsNotForwardedAsAnEnd(t *testing.T) {
 	r := newCallRig(t)
 	r.startNginx(func(c *net.TCPConn) {

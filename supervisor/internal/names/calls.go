@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/helper/vip"
@@ -12,27 +13,24 @@ import (
 
 // callsOf returns how the load balancer of an internal service treats the ingress port. The zero value
 // sends connections directly to the instances.
-func (v view) callsOf(s state.Service) vip.Calls {
-	host, _ := v.Hosts.Get(v.host)
-	var listed, confirmed, unlisted bool
+func (v view) callsOf(s state.Service, members []member) vip.Calls {
+	calls := vip.Calls{Port: s.Ingress.Port}
+	isServed := s.WakesByRequest() && v.MaySleep(s.Name)
 	for i := range v.Of(s.Name) {
-		isReady := i.Phase == state.Ready
-		hasBeenReady := i.Phase != state.Assigned && i.Phase != state.Starting && i.Phase != state.Done
 		switch {
 		case !i.Role.Routed():
-		case i.Address == "":
-			unlisted = unlisted || isReady
-		default:
-			listed = listed || hasBeenReady
-			confirmed = confirmed || (isReady && host.Routes >= i.PhaseIndex)
+		case i.Address == "" && i.Phase == state.Ready:
+			// A release is adding the ingress. nginx would send all calls to the first new instances.
+			return vip.Calls{}
+		case i.Address != "" && i.Phase != state.Assigned && i.Phase != state.Starting && i.Phase != state.Done:
+			isServed = true
 		}
 	}
-	if unlisted && !confirmed {
-		// A release is adding the ingress, and nginx cannot reach the instances from before it.
-		return vip.Calls{}
+	if !isServed {
+		calls.Starting = slices.ContainsFunc(members, func(m member) bool { return slices.Contains(m.ports, calls.Port) })
+		calls.Refuse = !calls.Starting
 	}
-	mayWait := s.WakesByRequest() && v.MaySleep(s.Name)
-	return vip.Calls{Port: s.Ingress.Port, Refuse: !listed && !mayWait}
+	return calls
 }
 
 // connectAll keeps the connectors of the load balancers running.

@@ -14,30 +14,27 @@ func internalHost(t *testing.T) *host {
 	web := h.state.Spec.Services["web"]
 	web.Ingress = &lbconfig.Ingress{Port: 80, Internal: &lbconfig.Internal{}}
 	h.state.Spec.Services["web"] = web
-	h.state.Hosts = h.state.Hosts.Put("a", state.Host{Name: "a", Routes: 5})
 	return h
 }
 
 func TestCallsGoToNginxOnceItCanServeThem(t *testing.T) {
 	earlier := state.Instance{Phase: state.Ready}
-	at := func(phase state.Phase, index uint64) state.Instance {
-		return state.Instance{Phase: phase, PhaseIndex: index, Address: "10.0.0.1:20000"}
-	}
+	at := func(phase state.Phase) state.Instance { return state.Instance{Phase: phase, Address: "10.0.0.1:20000"} }
 	direct, nginx, refused := vip.Calls{}, vip.Calls{Port: 80}, vip.Calls{Port: 80, Refuse: true}
 	for name, tc := range map[string]struct {
 		instances []state.Instance
+		members   []member
 		idle      time.Duration
 		want      vip.Calls
 	}{
-		"no instance":                       {want: refused},
-		"first start":                       {instances: []state.Instance{at(state.Starting, 1)}, want: refused},
-		"ready":                             {instances: []state.Instance{at(state.Ready, 1)}, want: nginx},
-		"ready while this host is cut off":  {instances: []state.Instance{at(state.Ready, 6)}, want: nginx},
-		"only the reserve":                  {instances: []state.Instance{at(state.Draining, 1), at(state.Starting, 2)}, want: nginx},
-		"asleep":                            {idle: time.Hour, want: nginx},
-		"the key is new":                    {instances: []state.Instance{earlier, at(state.Starting, 1)}, want: direct},
-		"nginx lacks the first instance":    {instances: []state.Instance{earlier, at(state.Ready, 6)}, want: direct},
-		"nginx has the first that it needs": {instances: []state.Instance{earlier, at(state.Ready, 5)}, want: nginx},
+		"no instance":      {want: refused},
+		"not listening":    {instances: []state.Instance{at(state.Starting)}, members: []member{{ports: []int{9100}}}, want: refused},
+		"listening":        {instances: []state.Instance{at(state.Starting)}, members: []member{{ports: []int{80}}}, want: vip.Calls{Port: 80, Starting: true}},
+		"ready":            {instances: []state.Instance{at(state.Ready)}, want: nginx},
+		"only the reserve": {instances: []state.Instance{at(state.Draining), at(state.Starting)}, want: nginx},
+		"asleep":           {idle: time.Hour, want: nginx},
+		"the key is new":   {instances: []state.Instance{at(state.Ready), earlier}, want: direct},
+		"all are replaced": {instances: []state.Instance{at(state.Ready), {Phase: state.Draining}}, want: nginx},
 	} {
 		h := internalHost(t)
 		web := h.state.Spec.Services["web"]
@@ -48,7 +45,7 @@ func TestCallsGoToNginxOnceItCanServeThem(t *testing.T) {
 			h.state.Instances = h.state.Instances.Put(i.ID, i)
 		}
 		v, _ := h.look()
-		if got := v.callsOf(web); got != tc.want {
+		if got := v.callsOf(web, tc.members); got != tc.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
 		}
 	}

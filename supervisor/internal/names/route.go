@@ -177,10 +177,11 @@ func (n *Names) route(ctx context.Context, b *balancer) error {
 		// The containers were returned to docker compose and stay the targets to the end.
 		return nil
 	}
-	config := configure(n.members(ctx, v, b.Service))
+	members := n.members(ctx, v, b.Service)
+	config := configure(members)
 	// A load balancer of an earlier definition may have no connector.
 	if s, _ := v.Service(b.Service); s.IsInternal() && b.Definition == n.describe(v.Cluster, s.Name, s.Container.Networks).Definition {
-		config.Calls = v.callsOf(s)
+		config.Calls = v.callsOf(s, members)
 	}
 	// Most state changes do not concern this service.
 	const checkEvery = 500 * time.Millisecond
