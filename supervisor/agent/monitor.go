@@ -163,9 +163,9 @@ func (a *Agent) dockerHealth(c Container) error {
 
 // passDockerCheck returns an error unless the Docker health check of a starting instance passes. A failure of that
 // check replaces a stateless instance, even if the daemon's probe succeeds. pending is set with an error if
-// Docker has no verdict yet.
+// Docker has no verdict yet. An internal service waits for that check even if it is stateful, as its callers expect.
 func (a *Agent) passDockerCheck(ctx context.Context, s state.Service, c Container) (pending bool, err error) {
-	if s.Once() || s.Stateful {
+	if s.Once() || (s.Stateful && !s.IsInternal()) {
 		return false, nil
 	}
 	err = a.dockerHealth(c)
