@@ -100,3 +100,32 @@ func TestBackendOfIdleSiteIsNotAwaited(t *testing.T) {
 		t.Errorf("the release is %s after %s", got, v.now.Sub(began))
 	}
 }
+
+func TestOutageOfABackendFailsNoReleaseOfAnother(t *testing.T) {
+	stack := func(version string) []state.Service {
+		exporter := web(version, 1)
+		exporter.Name, exporter.Container.Expose = "exporter", []string{"9100"}
+		exporter.Container.Networks = []state.Attachment{{Network: "shop", Aliases: []string{"exporter"}}}
+		calls := func(site, _ *state.Service) { site.Container.Environment = []string{"API=http://api:4000"} }
+		return append(twoTiers("v1", calls), exporter)
+	}
+	v := visit(t, 1, stack("v1")...)
+	v.serve(60)
+	v.startup = 2 * time.Second
+	v.release(stack("v2")...)
+	revision := v.Spec.Revision
+	v.serve(3)
+	v.startup = time.Hour
+	v.behave = func(state.Instance) behavior { return behavior{errors: 1} }
+	for range 60 {
+		for i := range v.Replicas("api") {
+			if i.Phase == state.Ready && i.Unhealthy == "" {
+				v.must(state.ReportHealth{ID: i.ID, Unhealthy: "its health check fails"})
+			}
+		}
+		v.step()
+	}
+	if got, why := v.stands(revision); got == state.ReleaseFailed {
+		t.Error(why)
+	}
+}

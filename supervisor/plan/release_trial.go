@@ -200,6 +200,12 @@ func (j releaseJudge) undisturbedSince(t releaseTrial) (since time.Time) {
 	for _, name := range dependencies(j.cluster.Spec, t.site.Name) {
 		used[name] = true
 	}
+	if len(t.suspects) > 0 && t.suspects[0].Name != t.site.Name {
+		// The site is only thought to call the suspects, so any other backend explains its errors as well.
+		for _, name := range behind(j.cluster.Spec, t.site.Name) {
+			used[name] = true
+		}
+	}
 	for name, s := range j.cluster.Spec.Services {
 		suspect := slices.ContainsFunc(t.suspects, func(s state.Service) bool { return s.Name == name })
 		mayBeUsed := used[name] || s.Database != nil
