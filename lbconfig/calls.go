@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -81,6 +83,8 @@ type callsView struct {
 	Address string
 	// StreamWaits is set if a request whose body is not buffered can wait for a server.
 	StreamWaits bool
+	// Limits lists the directives of the main file that would count all calls as one client's.
+	Limits []string
 }
 
 // Site returns the view for the templates that calls share with hostnames.
@@ -109,5 +113,6 @@ func viewOfCalls(site Site, l listeners, c Config) *callsView {
 	return &callsView{
 		siteView: v, Address: netip.AddrPortFrom(CallAddress(site.Service), status.Port()).String(),
 		StreamWaits: v.MaySleep && !c.Supplement.AccessHandler,
+		Limits:      slices.DeleteFunc([]string{"limit_conn", "limit_req"}, func(name string) bool { return !strings.Contains(c.Supplement.Inherited, name+" ") }),
 	}
 }

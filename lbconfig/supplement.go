@@ -24,7 +24,7 @@ type Supplement struct {
 	// HeaderFilter reports the same of header_filter_by_lua.
 	HeaderFilter bool
 	// Inherited holds the main file's directives that determine whether a request can be held: auth_request,
-	// mirror and the buffering of request bodies.
+	// mirror and the buffering of request bodies. It also holds limit_req and limit_conn.
 	Inherited string
 }
 

@@ -281,3 +281,15 @@ func TestCallsWakeASleepingService(t *testing.T) {
 		})
 	}
 }
+
+func TestCallsIgnoreTheLimitsOfTheMainFile(t *testing.T) {
+	t.Parallel()
+	// The key is empty for the status server.
+	p := startNginx(t, inHTTPBlock("limit_req_zone $http_x_caller zone=own:1m rate=1r/m;\nlimit_req zone=own;"))
+	p.serve(internalSite("api", backend(t, "api")))
+	for range 3 {
+		if a := p.calling("api").do("GET /", "X-Caller: front"); a.body != "api" {
+			t.Fatalf("got %d %q", a.StatusCode, a.body)
+		}
+	}
+}

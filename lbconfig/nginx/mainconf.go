@@ -106,7 +106,7 @@ func (m mainConf) supplement(accessLog, cacheDir string) (s lbconfig.Supplement,
 			if !slices.Contains(words, "off") {
 				s.Inherited += strings.Join(words, " ") + ";"
 			}
-		case strings.HasSuffix(words[0], "_request_buffering"):
+		case strings.HasSuffix(words[0], "_request_buffering"), words[0] == "limit_req", words[0] == "limit_conn":
 			s.Inherited += strings.Join(words, " ") + ";"
 		case words[0] == "server_names_hash_bucket_size":
 			s.Hashes.ServerNames = false
