@@ -2,27 +2,23 @@ package e2e_test
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"os/exec"
-	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/demo"
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/arrivals"
+	"github.com/supervisord/supervisord/test/internal/haproxy"
 )
 
 var (
@@ -34,25 +30,6 @@ var (
 // mishapSlow is the response time above which a successful request counts as hurt.
 const mishapSlow = 2 * time.Second
 
-// tunedHAProxy takes an instance out after five errors in a row. Checks are rare, because a sick
-// instance passes them. The server timeout is below the clients', so that a hang counts as an error.
-const tunedHAProxy = `global
-    maxconn 2000
-    stats socket %s level admin
-fcgi-app php
-    docroot /var/www/html
-    index index.php
-listen app
-    mode http
-    bind %s
-    balance leastconn
-    option redispatch 1
-    timeout connect 1s
-    timeout client 60s
-    timeout server 4s
-    server-template s 32 127.0.0.1:1 disabled check inter 30s observe layer7 error-limit 5 on-error mark-down %s
-`
-
 // mishapRig is a site with HAProxy in front of the same containers. HAProxy follows the ready
 // instances, so it also benefits from supervisord's replacements and rollbacks.
 type mishapRig struct {
@@ -63,10 +40,8 @@ type mishapRig struct {
 	port    int
 	fastCGI bool
 	// tuning ends the line of HAProxy's servers.
-	tuning string
-	// slots maps instance ID to its HAProxy server number, and enabled holds the IDs in service.
-	slots   map[string]int
-	enabled map[string]bool
+	tuning  string
+	haproxy *haproxy.Proxy
 }
 
 func newMishapRig(b *testing.B, rate float64) *mishapRig {
@@ -75,7 +50,7 @@ func newMishapRig(b *testing.B, rate float64) *mishapRig {
 		binary, _ = build(b)
 	}
 	return &mishapRig{
-		pathSite: pathSite{site: newSite(b, binary, "")}, b: b, slots: map[string]int{},
+		pathSite: pathSite{site: newSite(b, binary, "")}, b: b,
 		traffic: arrivals.Load{Schedule: arrivals.Schedule{{Rate: rate, For: time.Hour}}, Timeout: 5 * time.Second, Seed: rand.Uint64()},
 	}
 }
@@ -159,28 +134,14 @@ func (m *mishapRig) timeDeploy(stdin string, args ...string) {
 	m.b.ReportMetric(float64(cmd.ProcessState.ExitCode()), "deploy-exit")
 }
 
-func (m *mishapRig) haproxySocket() string { return filepath.Join(m.Dir, "haproxy.sock") }
-
 func (m *mishapRig) startHAProxy() (address string) {
-	address = testenv.FreeAddress(m.b)
-	options := m.tuning
+	o := haproxy.Options{Address: testenv.FreeAddress(m.b), Servers: m.tuning, Log: m.log}
 	if m.fastCGI {
-		options = "proto fcgi\n    use-fcgi-app php"
+		o.Servers = "proto fcgi\n    use-fcgi-app php"
 	}
-	testenv.WriteFiles(m.b, m.Dir, map[string]string{"haproxy.cfg": fmt.Sprintf(tunedHAProxy, m.haproxySocket(), address, options)})
-	cmd := exec.CommandContext(m.b.Context(), testenv.Tool(m.b, "haproxy"), "-f", filepath.Join(m.Dir, "haproxy.cfg"))
-	cmd.Stderr = m.log
-	cmd.SysProcAttr = demo.ChildProcess(syscall.SIGTERM)
-	m.check(cmd.Start())
-	m.b.Cleanup(func() { _ = cmd.Wait() }) // reports the kill
-	m.eventually("wait for HAProxy", func() string {
-		if err := m.tellHAProxy("set server app/s1 state maint"); err != nil {
-			return err.Error()
-		}
-		return ""
-	}, wait.Within(time.Minute))
+	m.haproxy = haproxy.Start(m.b, o)
 	m.check(m.updateHAProxy())
-	return address
+	return o.Address
 }
 
 // updateHAProxy puts the ready instances into service, and takes the others out.
@@ -189,50 +150,9 @@ func (m *mishapRig) updateHAProxy() error {
 	if err != nil {
 		return err
 	}
-	ready := map[string]bool{}
-	for _, i := range all.Instances {
-		if i.Service != m.name || i.Phase != state.Ready {
-			continue
-		}
-		ready[i.ID] = true
-		if !m.enabled[i.ID] {
-			err = errors.Join(err, m.enableServer(i.Instance))
-		}
-	}
-	for id := range m.enabled {
-		if !ready[id] {
-			err = errors.Join(err, m.tellHAProxy(fmt.Sprintf("set server app/s%d state maint", m.slots[id])))
-		}
-	}
-	m.enabled = ready
-	return err
-}
-
-func (m *mishapRig) enableServer(i state.Instance) error {
-	ips, err := rig.Docker(m.ctx, "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}", i.Container)
-	if err != nil {
-		return err
-	}
-	if m.slots[i.ID] == 0 {
-		m.slots[i.ID] = len(m.slots) + 1
-	}
-	ip, _, _ := strings.Cut(ips, " ")
-	return m.tellHAProxy(fmt.Sprintf("set server app/s%d addr %s port %d; set server app/s%[1]d state ready", m.slots[i.ID], ip, m.port))
-}
-
-func (m *mishapRig) tellHAProxy(command string) error {
-	conn, err := (&net.Dialer{}).DialContext(m.ctx, "unix", m.haproxySocket())
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if _, err := fmt.Fprintln(conn, command); err != nil {
-		return err
-	}
-	out, err := io.ReadAll(conn)
-	// A command that succeeds prints nothing, or what it has changed.
-	if text := strings.TrimSpace(string(out)); text != "" && !strings.Contains(text, "change") {
-		return fmt.Errorf("HAProxy: %s: %s", command, text)
-	}
-	return err
+	return m.haproxy.Follow(m.ctx, m.name, all.Instances, func(i state.Instance) (string, error) {
+		ips, err := rig.Docker(m.ctx, "inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}", i.Container)
+		ip, _, _ := strings.Cut(ips, " ")
+		return net.JoinHostPort(ip, strconv.Itoa(m.port)), err
+	})
 }

@@ -3,12 +3,20 @@
 package hosts_test
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/test/internal/haproxy"
 )
 
 // tiersFile takes the prefix of the paths that fail. Each host gets one instance of each service.
@@ -33,8 +41,10 @@ func TestInternalCalls(t *testing.T) {
 	first := s.Hosts[0]
 	s.deployText(first, fmt.Sprintf(tiersFile, ""))
 
-	s.countHurt("a broken release", 2, func() { s.rollsBack(fmt.Sprintf(tiersFile, "/")) })
-	s.countHurt("a sick instance", 2, func() { s.exec(first, "curl", "-fsS", "http://127.0.0.1/fall-sick?kind=fail") })
+	peers, stop := s.startHAProxies("api")
+	s.countHurt("a broken release", 2, func() { s.rollsBack(fmt.Sprintf(tiersFile, "/")) }, peers...)
+	s.countHurt("a sick instance", 2, func() { s.exec(first, "curl", "-fsS", "http://127.0.0.1/fall-sick?kind=fail") }, peers...)
+	stop()
 	s.Log(s.exec(first, "supervisord", "events"))
 
 	s.eventually("one instance on each host", 3*time.Minute, s.spread(2))
@@ -52,4 +62,39 @@ func TestInternalCalls(t *testing.T) {
 		}
 		s.exec(first, "systemctl", "restart", "supervisord")
 	}
+}
+
+// startHAProxies runs an HAProxy on each host, and returns their addresses. They follow a service's ready instances
+// until stop is called.
+func (s *scene) startHAProxies(service string) (addresses []string, stop func()) {
+	var proxies []*haproxy.Proxy
+	for _, h := range s.Hosts {
+		enter, err := h.EnterNetwork(s.Context())
+		s.must(err)
+		addresses = append(addresses, h.IP+":81")
+		proxies = append(proxies, haproxy.Start(s.T, haproxy.Options{Address: ":81", Enter: enter}))
+	}
+	follow := func() error {
+		var all api.Instances
+		text, err := s.Hosts[0].Exec(s.Context(), "supervisord", "ps", "--json")
+		if err := errors.Join(err, json.Unmarshal([]byte(text), &all)); err != nil {
+			return err
+		}
+		for _, p := range proxies {
+			err = errors.Join(err, p.Follow(s.Context(), service, all.Instances, func(i state.Instance) (string, error) { return i.Address, nil }))
+		}
+		return err
+	}
+	s.must(follow())
+	ctx, cancel := context.WithCancel(s.Context())
+	var following sync.WaitGroup
+	following.Go(func() {
+		for ctxtime.Sleep(ctx, 300*time.Millisecond) == nil {
+			if err := follow(); err != nil && ctx.Err() == nil {
+				s.Error(err)
+			}
+		}
+	})
+	s.Cleanup(following.Wait)
+	return addresses, func() { cancel(); following.Wait() }
 }

@@ -105,19 +105,30 @@ func (s *scene) shopLoad(schedule arrivals.Schedule) arrivals.Load {
 }
 
 // countHurt causes a mishap under load once each host has a number of instances, and logs the hurt requests.
-func (s *scene) countHurt(name string, each int, mishap func()) {
+// The addresses of haproxies get the same requests.
+func (s *scene) countHurt(name string, each int, mishap func(), haproxies ...string) {
 	const lead, slow = 10 * time.Second, 2 * time.Second
 	s.eventually("the instances are spread", 3*time.Minute, s.spread(each))
 	load := s.shopLoad(arrivals.Schedule{{Rate: 30, For: time.Hour}})
 	ctx, stop := context.WithCancel(s.Context())
 	defer stop()
-	results := make(chan arrivals.Results, 1)
-	go func() { results <- load.Run(ctx) }()
+	loads := map[string]arrivals.Load{"supervisord": load}
+	if load.Addresses = haproxies; len(haproxies) > 0 {
+		loads["HAProxy"] = load
+	}
+	results := map[string]chan arrivals.Results{}
+	for proxy, load := range loads {
+		done := make(chan arrivals.Results, 1)
+		results[proxy] = done
+		go func() { done <- load.Run(ctx) }()
+	}
 	time.Sleep(lead)
 	start := time.Now()
 	mishap()
 	time.Sleep(max(time.Until(start.Add(*mishapDuration)), 2*time.Second))
 	stop()
-	before, after := (<-results).Split(start)
-	s.Logf("%s: %s (before the mishap: %s)", name, after.Summary(slow), before.Summary(slow))
+	for proxy, done := range results {
+		before, after := (<-done).Split(start)
+		s.Logf("%s, %s: %s (before the mishap: %s)", name, proxy, after.Summary(slow), before.Summary(slow))
+	}
 }

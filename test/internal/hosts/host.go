@@ -102,6 +102,12 @@ func (h *Host) Load(ctx context.Context, archive string) error {
 	return err
 }
 
+// EnterNetwork returns a command that runs a local program in the host's network namespace.
+func (h *Host) EnterNetwork(ctx context.Context) ([]string, error) {
+	pid, err := run(ctx, nil, "docker", "inspect", "-f", "{{.State.Pid}}", h.container)
+	return []string{"nsenter", "--net", "--target", strings.TrimSpace(pid)}, err
+}
+
 // Kill simulates a power loss on the host.
 func (h *Host) Kill(ctx context.Context) error {
 	_, err := run(ctx, nil, "docker", "kill", h.container)
