@@ -13,7 +13,7 @@ const luaPiece = 1000
 func luaModules() []string {
 	return []string{
 		"balancer", "attempts", "avoid", "crowd", "downloads", "evidence", "gauge", "groups", "inflight", "limit", "native",
-		"overload", "queue", "sleep",
+		"overload", "queue", "sleep", "substitutes",
 	}
 }
 

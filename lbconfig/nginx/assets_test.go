@@ -2,7 +2,9 @@ package nginx_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -310,6 +312,65 @@ func TestRetriedAssetsCountOnce(t *testing.T) {
 		}
 		if logged, err := os.ReadFile(p.path("error.log")); err != nil || strings.Contains(string(logged), "upstream") {
 			t.Errorf("error log: %s, %v", logged, err)
+		}
+	})
+}
+
+// singlePageServers returns servers that respond to every path but their own script with their page.
+func singlePageServers(t *testing.T, definition string) []lbconfig.Server {
+	address := backend(t, "", func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/"+definition+".js") {
+			w.Header().Set("Content-Type", "text/javascript")
+			fmt.Fprint(w, definition)
+			return
+		}
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		fmt.Fprint(w, "page")
+	})
+	return []lbconfig.Server{{Instance: definition, Address: address, Definition: definition}}
+}
+
+func TestPageInPlaceOfAnAssetIsAMiss(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t)
+	p.change = append(p.change, withLua)
+	s := siteOf(singlePageServers(t, "old"), singlePageServers(t, "new"))
+	s.Ingress.Hosts = []string{lbconfig.AnyHost}
+	s.Ingress.Static = []lbconfig.Static{{Path: "/static/", MaxAge: 24 * time.Hour}}
+	p.serve(s)
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for n := range 8 {
+		for _, dir := range []string{"/", "/static/"} {
+			for name, want := range map[string]string{"old.js": "old", "new.js": "new", "gone.js": "page", "orders": "page"} {
+				resp, err := client.Get(fmt.Sprint("http://", p.public, dir, name, "?v=", n/2))
+				if err != nil {
+					t.Fatal(err)
+				}
+				body, err := io.ReadAll(resp.Body)
+				if err := errors.Join(err, resp.Body.Close()); err != nil || string(body) != want {
+					t.Errorf("invariant: %s%s is %q, %v", dir, name, body, err)
+				}
+			}
+		}
+	}
+}
+
+func TestPageInPlaceOfAnAssetIsNotCached(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		for definition, want := range []string{"page", "1"} {
+			s := siteOf(singlePageServers(t, fmt.Sprint(definition)))
+			s.Ingress.Static = []lbconfig.Static{{Path: "/static/", MaxAge: 24 * time.Hour}}
+			p.serve(s)
+			// The workers from before a reload accept connections for a moment.
+			err := wait.Poll(t.Context(), "the response is "+want, func(context.Context) error {
+				a := p.do("GET /static/1.js", "Host: a.test")
+				isCached := a.Header.Get("Cache-Control") != ""
+				return wait.Expect(a.body == want && isCached == (want != "page"), "got %q with %v", a.body, a.Header)
+			}, wait.Within(20*time.Second))
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }

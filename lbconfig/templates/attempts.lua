@@ -9,6 +9,7 @@ local gauge = require "supervisord_gauge"
 local inflight = require "supervisord_inflight"
 local native = require "supervisord_native"
 local overload = require "supervisord_overload"
+local substitutes = require "supervisord_substitutes"
 local now = native.now
 local M = {}
 
@@ -143,7 +144,11 @@ end
 function M.responded()
     local attempt = current()
     if attempt then
+        local site, instance = attempt.site, attempt.instance
         finish(attempt, ngx.status)
+        if site.definitions then
+            substitutes.reject(site, instance)
+        end
     end
 end
 

@@ -12,6 +12,7 @@ local native = require "supervisord_native"
 local overload = require "supervisord_overload"
 local queue = require "supervisord_queue"
 local sleep = require "supervisord_sleep"
+local substitutes = require "supervisord_substitutes"
 local shared = ngx.shared.supervisord_instances
 local M = {}
 
@@ -478,8 +479,11 @@ local function history()
 end
 
 -- candidate returns an untried instance of a definition, or nil if there is none or
--- the definition has responded with 404.
+-- the definition lacks the asset.
 local function candidate(definition, tried)
+    if substitutes.lacks(definition) then
+        return nil
+    end
     for address, status in pairs(tried) do
         if status == "404" and definition.by_address[address] then
             return nil
