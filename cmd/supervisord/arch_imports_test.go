@@ -122,7 +122,7 @@ func mayImport() map[string][]string {
 			"supervisor/state",
 		},
 		"supervisor/certs": {
-			"internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone",
+			"internal/ctxtime", "internal/durable", "internal/textfile", "lbconfig", "supervisor/exchange", "supervisor/internal/ingress/dnszone",
 			"supervisor/internal/ingress/domains/keeper", "supervisor/internal/ingress/domains/serving",
 			"supervisor/internal/follow", "supervisor/internal/hook", "supervisor/plan", "supervisor/seal", "supervisor/state",
 		},
@@ -400,7 +400,7 @@ func mayImport() map[string][]string {
 		},
 		"cmd/supervisord/internal/progress": {
 			"internal/suggest", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console",
-			"internal/ctxtime", "supervisor/api", "supervisor/problems", "supervisor/state", "supervisor/wording",
+			"internal/ctxtime", "lbconfig", "supervisor/api", "supervisor/problems", "supervisor/state", "supervisor/wording",
 		},
 		"cmd/supervisord/internal/preview":   {"autoscale", "supervisor/api", "supervisor/capacity", "supervisor/state"},
 		"cmd/supervisord/internal/firewall":  nil,

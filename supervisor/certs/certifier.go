@@ -131,6 +131,7 @@ func (k *Certifier) Run(ctx context.Context) error {
 	g.Go(func() error { return k.tidy(ctx) })
 	g.Go(func() error { return k.leadership.WhileLeader(ctx, k.lead) })
 	g.Go(func() error { return k.leadership.WhileLeader(ctx, k.leadDomains) })
+	g.Go(func() error { return k.leadership.WhileLeader(ctx, k.leadRechecks) })
 	return g.Wait()
 }
 

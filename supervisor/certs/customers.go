@@ -16,8 +16,12 @@ import (
 
 // leadDomains orders the certificates of the customers' domains until ctx is canceled.
 func (k *Certifier) leadDomains(ctx context.Context) error {
-	network := keeper.HTTP{Resolve: net.DefaultResolver.LookupNetIP, Port: 80, TLSPort: 443}
-	return keeper.Keeper{Cluster: k.cluster, Network: network, CA: customerCA{k}, Log: k.log}.Lead(ctx)
+	return keeper.Keeper{Cluster: k.cluster, Network: publicNetwork(), CA: customerCA{k}, Log: k.log}.Lead(ctx)
+}
+
+// publicNetwork reaches names as a CA does.
+func publicNetwork() keeper.HTTP {
+	return keeper.HTTP{Resolve: net.DefaultResolver.LookupNetIP, Port: 80, TLSPort: 443}
 }
 
 // customerStore is the Store of the customers' domains. It shares the account, the locks and the challenges.

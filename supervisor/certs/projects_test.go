@@ -175,3 +175,17 @@ func TestHostKeepsCertificatesThatAreNewerThanItsSnapshot(t *testing.T) {
 		t.Errorf("the certificate is gone: %v", err)
 	}
 }
+
+func TestRedirectWaitsForTheCertificateOfItsTarget(t *testing.T) {
+	const www, apex = "www.example.test", "example.test"
+	p := newPreviews(t, state.TLS{})
+	p.commit(state.SetSpec{Spec: siteSpec("", www, apex), Base: p.c.Spec.Revision})
+	for _, step := range []struct{ certified, want string }{{www, ""}, {apex, apex}} {
+		p.add(step.certified)
+		site := lbconfig.Site{Ingress: lbconfig.Ingress{Hosts: []string{www, apex}, TLS: lbconfig.TLSAuto}}
+		site.Ingress.Canonical = apex
+		if got := p.Certify(t.Context(), p.c, lbconfig.Config{Sites: []lbconfig.Site{site}}).Sites[0].Ingress.Canonical; got != step.want {
+			t.Errorf("once %s has a certificate, the redirect is to %q, want %q", step.certified, got, step.want)
+		}
+	}
+}

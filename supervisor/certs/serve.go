@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,7 @@ func (k *Certifier) Certify(ctx context.Context, c state.Cluster, cfg lbconfig.C
 		if cfg.Fallback.Chain == "" {
 			k.listenTLS(ctx, c, &cfg, now)
 		}
+		var trusted []string
 		for _, h := range site.Ingress.Hosts {
 			name := strings.ToLower(h)
 			s, err := k.choose(ctx, c, cmp.Or(secure[name], state.SecureHost{Name: name}), now)
@@ -59,6 +61,13 @@ func (k *Certifier) Certify(ctx context.Context, c state.Cluster, cfg lbconfig.C
 			cfg.Sites[n].Certificates = append(cfg.Sites[n].Certificates, lbconfig.Certificate{
 				Hosts: []string{name}, Chain: s.pair.Chain, Key: s.pair.Key, Staple: s.staple,
 			})
+			if s.fingerprint != "" {
+				trusted = append(trusted, name)
+			}
+		}
+		// Browsers remember the redirect, which must not lead from a working name to one without a certificate.
+		if len(trusted) > 0 && !slices.Contains(trusted, strings.ToLower(site.Ingress.Canonical)) {
+			cfg.Sites[n].Ingress.Canonical = ""
 		}
 	}
 	return k.serving.Configure(cfg)

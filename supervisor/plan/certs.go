@@ -129,7 +129,7 @@ func orderOf(c state.Cluster, name string) (o wanted, at time.Time) {
 	}
 	switch {
 	case order.Demanded:
-		o.Why = "an operator requested it"
+		o.Why = "it was requested"
 	case !has:
 		o.Why = "there is no certificate yet"
 		at = firstAttempt

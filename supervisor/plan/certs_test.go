@@ -85,8 +85,8 @@ func TestCertificates(t *testing.T) {
 		"a failure is waited out":   {[]string{"a.test"}, func(c *state.Cluster) { failed(c, "a.test", 3, time.Hour) }, "", time.Hour},
 		"a pause that is over":      {[]string{"a.test"}, func(c *state.Cluster) { failed(c, "a.test", 3, 0) }, "a.test (there is no certificate yet)", 0},
 		"a renewal that failed":     {[]string{"a.test"}, func(c *state.Cluster) { cert(c, "a.test", -day, 29*day); failed(c, "a.test", 1, time.Minute) }, "", time.Minute},
-		"an operator does not wait": {[]string{"a.test"}, func(c *state.Cluster) { demand(c, "a.test", now.Add(time.Hour)) }, "a.test (an operator requested it)", 0},
-		"nor for a good one":        {[]string{"a.test"}, func(c *state.Cluster) { cert(c, "a.test", 5*day, 30*day); demand(c, "a.test", now) }, "renew a.test (an operator requested it)", 0},
+		"an operator does not wait": {[]string{"a.test"}, func(c *state.Cluster) { demand(c, "a.test", now.Add(time.Hour)) }, "a.test (it was requested)", 0},
+		"nor for a good one":        {[]string{"a.test"}, func(c *state.Cluster) { cert(c, "a.test", 5*day, 30*day); demand(c, "a.test", now) }, "renew a.test (it was requested)", 0},
 		// A request is cleared when its order starts, and must not be lost if
 		// that order is.
 		"an order that nobody has finished": {[]string{"a.test"}, func(c *state.Cluster) {
