@@ -3,6 +3,7 @@ package balance
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"time"
@@ -80,9 +81,21 @@ func (f logFormat) read(text []byte) line {
 		asked = append(asked, address)
 	}
 	return line{at: e.Time, service: f.serviceAt(e.Client, e.Host, e.URI, e.Time), text: printable(fmt.Sprintf(
-		"%s %s%s %d level=%s time=%s client=%s instance=%s request_id=%s",
+		"%s %s%s %d level=%s time=%s client=%s instance=%s request_id=%s%s",
 		cmp.Or(e.Method, "-"), e.Host, e.URI, e.Status, level(e.Status), e.Took, e.Client, cmp.Or(strings.Join(asked, ","), "-"), e.RequestID,
+		limitOf(e),
 	))}
+}
+
+// limitOf returns a field with the key of the limit that a request has exceeded, or "".
+func limitOf(e accesslog.Entry) string {
+	switch isForwarded := e.Upstream != ""; {
+	case e.Status == http.StatusRequestEntityTooLarge && !isForwarded:
+		return " limit=x-ingress.max_body"
+	case e.Status == http.StatusRequestURITooLong && !isForwarded:
+		return " limit=x-supervisor.nginx.max_request_headers"
+	}
+	return ""
 }
 
 // serviceAt returns the service of a request. It returns "" for a request that is older than the
@@ -131,10 +144,30 @@ func (f logFormat) readError(text string) line {
 	if !l.at.IsZero() {
 		l.text = printable(text[len(errorTime)+1:])
 	}
+	l.text += limitOfError(text)
 	if m := errorRequest.FindStringSubmatch(text); m != nil {
 		l.service = f.serviceAt(errorClient.FindStringSubmatch(text)[1], m[2], m[1], l.at)
 	}
 	return l
+}
+
+// limitOfError is limitOf for a line of the error log.
+func limitOfError(text string) string {
+	// The rest of the line is the client's input.
+	message, _, _ := strings.Cut(text, ", client: ")
+	switch isTimeout := strings.Contains(message, "upstream timed out"); {
+	case strings.Contains(message, "client intended to send too large"):
+		return " limit=x-ingress.max_body"
+	case strings.Contains(message, "upstream sent too big header"):
+		return " limit=x-ingress.max_response_headers"
+	case isTimeout && strings.Contains(message, "while connecting"):
+		return " limit=x-ingress.timeouts.connect"
+	case isTimeout && strings.Contains(message, "while sending"):
+		return " limit=x-ingress.timeouts.send"
+	case isTimeout && strings.Contains(message, "while reading"):
+		return " limit=x-ingress.timeouts.read"
+	}
+	return ""
 }
 
 // printable replaces non-printable characters, so that client input cannot

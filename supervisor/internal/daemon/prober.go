@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
@@ -30,16 +31,39 @@ func (p prober) Probe(ctx context.Context, s state.Service, c agent.Container) (
 	if !ok {
 		return false, nil
 	}
+	if err = p.run(ctx, check, s, c); err != nil && s.Ingress != nil {
+		// Without its sockets, the check's own error is all that is known.
+		if ports, unread := sample.Listening(c.PID); unread == nil {
+			err = withOtherPorts(err, s.Ingress.Port, ports)
+		}
+	}
+	return true, err
+}
+
+func (p prober) run(ctx context.Context, check probe.Check, s state.Service, c agent.Container) error {
 	if route, ok := p.routes.To(ctx, c); ok && check.Address == route.Published {
-		return true, p.probeDirectly(ctx, check, route.Address)
+		return p.probeDirectly(ctx, check, route.Address)
 	}
 	if check.Kind == probe.TCP && check.Address == c.Address {
 		if err := p.listens(ctx, check, c, s.Ingress.Port); err != nil {
-			return true, err
+			return err
 		}
 	}
-	_, err = p.Prober.Probe(ctx, check)
-	return true, err
+	_, err := p.Prober.Probe(ctx, check)
+	return err
+}
+
+// withOtherPorts adds the ports on which a container listens to a check's error, if the ingress port is not among them.
+func withOtherPorts(err error, port int, listening []int) error {
+	const most = 5
+	if len(listening) == 0 || slices.Contains(listening, port) {
+		return err
+	}
+	var others []string
+	for _, n := range listening[:min(len(listening), most)] {
+		others = append(others, strconv.Itoa(n))
+	}
+	return fmt.Errorf("%w (x-ingress.port is %d, but the container listens on %s)", err, port, strings.Join(others, ", "))
 }
 
 // probeDirectly runs the check of a published port at the container's own address. The

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"io"
 	"net"
 	"os"
 	"testing"
@@ -32,5 +33,16 @@ func TestDefaultCheckPassesOnlyOnceTheApplicationListens(t *testing.T) {
 	listen((&net.TCPAddr{IP: net.ParseIP(c.IP), Port: proxy.Port}).String())
 	if _, err := p.Probe(t.Context(), s, c); err != nil {
 		t.Errorf("the application listens: %v", err)
+	}
+}
+
+func TestFailedCheckNamesBothPorts(t *testing.T) {
+	for want, listening := range map[string][]int{
+		"EOF": {4000, 8080},
+		"EOF (x-ingress.port is 8080, but the container listens on 4000, 9100)": {4000, 9100},
+	} {
+		if got := withOtherPorts(io.EOF, 8080, listening); got.Error() != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
