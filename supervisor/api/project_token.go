@@ -31,6 +31,7 @@ func projectTokenMaySend(d Deploy) bool {
 	d.Project = nil
 	d.Confirm = nil
 	d.NoBackup = false
+	d.AcceptErrors = false
 	d.NoVersionCheck = false
 	return changesOnlyImages(d)
 }

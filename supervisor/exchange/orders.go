@@ -24,6 +24,8 @@ type Deploy struct {
 	Canary float64 `json:"canary,omitempty"`
 	// NoBackup skips the backups that x-backup.before_deploy requests.
 	NoBackup bool `json:"no_backup,omitempty"`
+	// AcceptErrors keeps the responses that clients get from failing this release.
+	AcceptErrors bool `json:"accept_errors,omitempty"`
 	// NoVersionCheck allows a database image that seems unable to open its data.
 	NoVersionCheck bool `json:"no_version_check,omitempty"`
 	// Confirm confirms a change of storage or project, which is rejected otherwise.

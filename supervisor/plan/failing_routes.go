@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -27,7 +28,10 @@ func (r *round) judgeRoutes() bool {
 		why := f.Service + ": " + f.String()
 		// A series of cold starts must not add up to a broken route.
 		if f.Certain && f.Last.Sub(newest) >= errorsPersist {
-			failForRoute(r.draft, suspects[0], why)
+			if strings.Contains(f.Route, "*") {
+				why += "; supervisord logs nginx --service " + f.Service + " --level error shows the paths"
+			}
+			failForResponses(r.draft, suspects[0], why)
 			return true
 		}
 		patience := time.Duration(min(f.After.Failed, doubtFactor)) * routePatience
@@ -51,13 +55,4 @@ func routeSuspects(c state.Cluster, site string) (suspects []state.Service) {
 	}
 	slices.SortStableFunc(suspects, func(a, b state.Service) int { return cmpBool(!a.Stateful, !b.Stateful) })
 	return suspects
-}
-
-func failForRoute(d *draft, s state.Service, why string) {
-	if !s.Stateful {
-		rollBackOrPause(d, s, why)
-		return
-	}
-	why += "; " + s.Name + " is stateful, so it is not rolled back automatically"
-	d.do(state.PauseRollout{Revision: d.Cluster.Rollout.Revision, Why: why}, "failed")
 }

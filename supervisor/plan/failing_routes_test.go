@@ -24,6 +24,8 @@ type routeLoad struct {
 	client uint32
 	// fails returns the fraction that an instance fails in addition to its behavior. It may be nil.
 	fails func(state.Instance) float64
+	// status returns the status of the requests that do not fail. If it is nil, that is 200.
+	status func(state.Instance) int
 }
 
 // routeTraffic takes the requests of a visited world through the real sampler and ledger. It has its own
@@ -53,6 +55,9 @@ func (v *visited) serveRoutes(i state.Instance, b behavior) {
 	for _, l := range t.loads {
 		for left := l.rate/instances - t.random.ExpFloat64(); left > 0; left -= t.random.ExpFloat64() {
 			a := accesslog.Attempt{Status: 200, Client: l.client}
+			if l.status != nil {
+				a.Status = l.status(i)
+			}
 			if a.Client == 0 {
 				a.Client = 100 + t.random.Uint32N(1000)
 			}
@@ -128,7 +133,7 @@ func TestBrokenRouteFailsRelease(t *testing.T) {
 				tc.edit(&next)
 			}
 			v := visit(t, 1, old)
-			v.browse(1, routeLoad{tc.path, 0.9, tc.client, failsIf(isV2)})
+			v.browse(1, routeLoad{path: tc.path, rate: 0.9, client: tc.client, fails: failsIf(isV2)})
 			v.serve(30)
 			if got, why := v.deploy(next); got != tc.want || !strings.Contains(why, tc.why) {
 				t.Errorf("%s, %d replicas: the release is %s (%s), want %s (%s)", tc.name, replicas, got, why, tc.want, tc.why)
@@ -167,9 +172,13 @@ func TestFailingRouteIsNotBlamedOnRelease(t *testing.T) {
 			l.fails = always
 			l.rate = 5
 		},
-		"one client's bad input": func(_ *visited, l *routeLoad) { *l = routeLoad{l.path, 50, 7, failsIf(isV2)} },
-		"a botnet":               func(_ *visited, l *routeLoad) { *l = routeLoad{"/admin.php", 50, 0, always} },
-		"a scanner":              func(_ *visited, l *routeLoad) { *l = routeLoad{"/admin.php", 50, 7, failsIf(isV2)} },
+		"one client's bad input": func(_ *visited, l *routeLoad) {
+			*l = routeLoad{path: l.path, rate: 50, client: 7, fails: failsIf(isV2)}
+		},
+		"a botnet": func(_ *visited, l *routeLoad) { *l = routeLoad{path: "/admin.php", rate: 50, fails: always} },
+		"a scanner": func(_ *visited, l *routeLoad) {
+			*l = routeLoad{path: "/admin.php", rate: 50, client: 7, fails: failsIf(isV2)}
+		},
 		"cold starts": func(v *visited, l *routeLoad) {
 			l.fails = failsIf(func(i state.Instance) bool { return v.age(i) < 8*time.Second })
 		},
@@ -276,8 +285,9 @@ func troubledRoutes(v *visited, seed uint64, checkout func(state.Instance) float
 	loads[1].fails = func(state.Instance) float64 { return flaky }
 	loads[2].fails = failsIf(func(state.Instance) bool { return v.now.Sub(outage).Abs() < time.Minute })
 	if random.IntN(10) == 0 {
-		v.byRoute.later = []routeLoad{{loads[3].path, 5, 7, loads[0].fails}}
+		v.byRoute.later = []routeLoad{{path: loads[3].path, rate: 5, client: 7, fails: loads[0].fails}}
 	}
+	harmlessChanges(v, rand.New(rand.NewPCG(seed, 5)), loads[4:])
 	v.browse(seed, append(loads, routeLoad{path: "/checkout", rate: 0.03 * v.rate, fails: checkout})...)
 }
 
@@ -294,7 +304,7 @@ func TestSimulatedReleasesByRoute(t *testing.T) {
 			})
 			if all += took; outcome == state.ReleaseFailed {
 				failed++
-				if _, why := site.stands(site.Spec.Revision - 1); strings.Contains(why, "GET /") {
+				if _, why := site.stands(site.Spec.Revision - 1); strings.Contains(why, "sampled requests") {
 					byRoute++
 				}
 			} else if site.serve(120); site.routeProblem().Key != "" {

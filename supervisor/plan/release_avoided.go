@@ -116,7 +116,7 @@ func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
 		}
 	}
 	if proof != "" {
-		rollBackOrPause(r.draft, suspect, site.Name+": "+proof)
+		failForResponses(r.draft, suspect, site.Name+": "+proof)
 		return true
 	}
 	if n := slices.IndexFunc(t.avoided, func(i state.Instance) bool { return r.awaitsRetest(site, i) }); n >= 0 {

@@ -61,27 +61,33 @@ func (r *round) judgeRelease() bool {
 			if why == "" {
 				continue
 			}
-			switch s := t.suspects[0]; {
-			case s.Stateful && r.doubts[name] != "":
+			if t.suspects[0].Stateful && r.doubts[name] != "" {
 				// The site's own new instances are in doubt too, and they can go back.
 				continue
-			case s.Stateful:
-				// The new version may be upgrading its data, which the old one could not read.
-				why += "; " + s.Name + " is stateful, so it is not rolled back automatically"
-				r.do(state.PauseRollout{Revision: ro.Revision, Why: why}, "failed")
-			default:
-				rollBackOrPause(r.draft, s, why)
 			}
+			failForResponses(r.draft, t.suspects[0], why)
 			return true
 		}
 	}
 	return false
 }
 
-// isJudged reports whether the release changes a long-running service whose update_config
-// does not tolerate the failure of all instances.
+// failForResponses fails a release because of what clients get from a service.
+func failForResponses(d *draft, s state.Service, why string) {
+	const overrule = "; if that is expected, deploy with --accept-errors"
+	if !s.Stateful {
+		rollBackOrPause(d, s, why+overrule)
+		return
+	}
+	// The new version may be upgrading its data, which the old one could not read.
+	why += "; " + s.Name + " is stateful, so it is not rolled back automatically" + overrule
+	d.do(state.PauseRollout{Revision: d.Cluster.Rollout.Revision, Why: why}, "failed")
+}
+
+// isJudged reports whether the responses of a long-running service that the release changes can fail the release.
 func isJudged(c state.Cluster, s state.Service, good state.Spec) bool {
-	return c.Rollout.Of(s.Name) && s.Hash != good.Services[s.Name].Hash && !s.Once() && !s.Update.Tolerates(1, 1)
+	isChanged := c.Rollout.Of(s.Name) && s.Hash != good.Services[s.Name].Hash
+	return isChanged && !s.Once() && !s.Update.Tolerates(1, 1) && !c.Rollout.AcceptErrors
 }
 
 // ownTrial compares a site's new instances with its old instances, or with the instances

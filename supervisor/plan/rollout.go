@@ -63,10 +63,13 @@ func (r *round) finishRollout() {
 	}
 }
 
+// tooManyFailed reports whether the failures of a service's new instances fail the release. A new service starts
+// all instances together, and each may lose one race, such as that for its first migration.
 func tooManyFailed(c state.Cluster, s state.Service) bool {
 	failed := c.Rollout.Failed[s.Name]
 	scale, _ := c.Scales.Get(s.Name)
-	return !s.Update.Tolerates(failed, scale.Desired)
+	mayRace := !s.Once() && !c.HasWayBack(s.Name)
+	return !s.Update.Tolerates(failed, scale.Desired) && !(mayRace && failed <= scale.Desired)
 }
 
 // rollBackOrPause rolls back a release. It pauses the rollout instead if the compose

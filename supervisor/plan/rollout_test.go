@@ -47,6 +47,16 @@ func (w *world) failNew(hash, reason string) {
 	}
 }
 
+// loseRace places the instances of a new service, fails them once, and places them again.
+func (w *world) loseRace(hash string) {
+	w.t.Helper()
+	w.round()
+	w.failNew(hash, "the database is starting up")
+	w.gone()
+	w.now = w.now.Add(10 * time.Second)
+	w.round()
+}
+
 // resume checks that a failed release stays paused, and then resumes it as an operator would.
 func (w *world) resume() {
 	w.t.Helper()
@@ -157,7 +167,7 @@ func TestFirstReleaseHasNoRollbackTarget(t *testing.T) {
 	w := &world{t: t, Cluster: state.New(), now: epoch}
 	w.must(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "10.0.0.1", CPUs: 4, Memory: 8 << 30, Format: state.Format})
 	w.release(web("v1", 2))
-	w.round()
+	w.loseRace("v1")
 	w.failNew("v1", "no such file")
 	w.round()
 	if s, why := w.stands(w.Spec.Revision); s != state.ReleasePaused || !strings.Contains(why, "no such file; there is no healthy revision to roll back to") {
@@ -451,5 +461,18 @@ func TestReleaseWithoutRoomNeedsItsMinimumOnHostsWithDocker(t *testing.T) {
 		if got, why := w.stands(2); got != state.ReleaseHealthy {
 			t.Errorf("min %d: with Docker on both hosts, the release is %s: %s", minimum, got, why)
 		}
+	}
+}
+
+func TestNewServiceMayLoseOneRacePerInstance(t *testing.T) {
+	w := newWorld(t)
+	w.release(web("v1", 3))
+	revision := w.Spec.Revision
+	w.loseRace("v1")
+	w.ready()
+	w.now = w.now.Add(state.DefaultMonitor)
+	w.round()
+	if got, why := w.stands(revision); got != state.ReleaseHealthy {
+		t.Errorf("the release is %s: %s", got, why)
 	}
 }

@@ -34,7 +34,7 @@ func TestRenamedServiceServesUntilItsSuccessorDoes(t *testing.T) {
 func TestFailedRenameKeepsOldInstances(t *testing.T) {
 	w := visit(t, 1, shop("web", "v1", 2))
 	w.release(shop("api", "v2", 2))
-	w.round()
+	w.loseRace("v2")
 	w.failNew("v2", "exit 1")
 	w.wants(w.round(), "state.RollBack")
 	if n := w.Working("web"); n != 2 {

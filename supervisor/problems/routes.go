@@ -30,9 +30,14 @@ func brokenRoutes(v View, name string) []Problem {
 	if count > 1 {
 		summary += fmt.Sprintf(" (%d routes are affected)", count)
 	}
+	requests := "supervisord logs nginx --service " + name + " --level error"
+	if worst.Routes > 0 {
+		summary = fmt.Sprintf("%s has been failing since revision %d: %s", name, worst.Revision, worst)
+		requests = "supervisord logs nginx --service " + name
+	}
 	rollback := v.commandFor(name, fmt.Sprint("rollback ", worst.Good))
 	return []Problem{{
 		Key: RouteBroken, Severity: state.SeverityError, Subject: about.Service.Subject(name), Summary: summary, Command: rollback,
-		Hint: "see the requests with supervisord logs nginx --service " + name + " --level error, then deploy a fix or run " + rollback,
+		Hint: "see the requests with " + requests + ", then deploy a fix or run " + rollback,
 	}}
 }

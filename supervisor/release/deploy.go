@@ -139,6 +139,9 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 	if err := checkRebuild(c, d); err != nil {
 		return done, err
 	}
+	if d.AcceptErrors && d.Canary > 0 {
+		return done, &exchange.Error{Status: http.StatusBadRequest, Message: "a canary is judged by its errors, so it cannot accept them"}
+	}
 	if paused(c) && d.Text == "" && len(d.Images) == 0 && d.Project == nil && !d.Pull && d.Canary == 0 {
 		return exchange.Deployment{Revision: c.Spec.Revision}, r.resume(ctx, c, d)
 	}
@@ -188,7 +191,7 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	later := !d.NoBackup && plan.Migrating(c) && c.Supports(stateformat.Stages) && d.Confirm == nil && d.Canary == 0
 	set := state.SetSpec{
 		Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later,
-		Options: r.target.Options,
+		Options: r.target.Options, AcceptErrors: d.AcceptErrors,
 	}
 	var cmd state.Command = set
 	if d.Canary > 0 {

@@ -16,7 +16,7 @@ func (r *Releases) resume(ctx context.Context, c state.Cluster, d exchange.Deplo
 	if err := r.renew(ctx, c); err != nil {
 		return err
 	}
-	cmds := append(r.rebuild(d), state.ResumeRollout{Revision: c.Rollout.Revision, By: r.author(d)})
+	cmds := append(r.rebuild(d), state.ResumeRollout{Revision: c.Rollout.Revision, By: r.author(d), AcceptErrors: d.AcceptErrors})
 	if d.NoBackup {
 		for _, name := range c.Rollout.Backups {
 			cmds = append(cmds, state.SkipReleaseBackup{Revision: c.Rollout.Revision, Service: name, Why: r.author(d) + " passed --no-backup"})

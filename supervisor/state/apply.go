@@ -219,6 +219,7 @@ func (cmd SetSpec) apply(ch *change) error {
 	// release.
 	if cmd.By != "" {
 		ch.beginRelease(old, Release{By: cmd.By})
+		ch.Rollout.AcceptErrors = cmd.AcceptErrors && ch.Rollout.Revision != 0
 	}
 	if cmd.By != "" && !cmd.BackedUp {
 		ch.awaitBackups(old)

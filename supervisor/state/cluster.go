@@ -276,7 +276,7 @@ type Instance struct {
 	Slow bool `json:"slow,omitempty"`
 	// Avoided is the reason that nginx avoids a ready instance, or "". It requires stateformat.Avoidance.
 	Avoided Symptom `json:"avoided,omitempty"`
-	// SlowStart is the health check result of a stateful instance that is still
+	// SlowStart is the health check result of an instance that is still
 	// starting after its start timeout. It requires stateformat.Lifecycle.
 	SlowStart string `json:"slow_start,omitempty"`
 	// Killed reports whether the instance was killed while stopping. It requires stateformat.Lifecycle.

@@ -77,6 +77,8 @@ type SetSpec struct {
 	Backups map[string]string `json:"backups,omitzero"`
 	// Options applies only within InProject.
 	Options ProjectOptions `json:"options,omitzero"`
+	// AcceptErrors sets Rollout.AcceptErrors.
+	AcceptErrors bool `json:"accept_errors,omitempty"`
 }
 
 // ReportSpecError records why a host's compose file was not applied. An empty

@@ -214,5 +214,11 @@ func (c Container) needsOperationsFormat() bool {
 	return false
 }
 
-func (cmd SetSpec) format() int     { return cmd.Spec.format() }
+func (cmd SetSpec) format() int {
+	if cmd.AcceptErrors {
+		return stateformat.Calls
+	}
+	return cmd.Spec.format()
+}
+
 func (cmd StartCanary) format() int { return cmd.Spec.format() }

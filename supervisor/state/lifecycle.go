@@ -85,6 +85,14 @@ func (c Cluster) HoldsData(i Instance) bool {
 	return own.Stateful || c.Spec.Services[i.Service].Stateful
 }
 
+// HasWayBack reports whether a failure of the release in progress would return a service to a healthy definition.
+func (c Cluster) HasWayBack(service string) bool {
+	c = c.For(service)
+	good, _ := c.Releases.Get(ReleaseKey(c.Rollout.Good))
+	_, existed := good.Spec.Services[service]
+	return existed && c.Rollout.Active() && !c.Rollout.Back && c.Rollout.Of(service)
+}
+
 // Working returns the number of a service's instances that can do their job: they
 // are ready, pass their health check and run on a host that is not lost.
 // A global service counts one instance per eligible host.
@@ -157,7 +165,7 @@ func (c Cluster) RolledBackAutomatically() bool {
 	return previous.State == ReleaseFailed
 }
 
-// ReportSlowStart records that a stateful instance has exceeded its start timeout.
+// ReportSlowStart records that a stateful instance, or a service's only hope, has exceeded its start timeout.
 // The instance keeps running. It requires stateformat.Lifecycle.
 type ReportSlowStart struct {
 	ID string `json:"id"`

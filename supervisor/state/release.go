@@ -95,12 +95,15 @@ type Rollout struct {
 	// Ran maps a stateful service to the definition that was last placed on its data.
 	Ran map[string]string `json:"ran,omitempty"`
 
-	// The remaining fields require stateformat.DataFacts.
+	// The next fields require stateformat.DataFacts.
 
 	// Index is the Raft log index at which the rollout started.
 	Index uint64 `json:"index,omitempty"`
 	// Restores lists the backups that must be restored before the rollback is healthy, in order.
 	Restores []Restore `json:"restores,omitempty"`
+
+	// AcceptErrors keeps the responses that clients get from failing the release. It requires stateformat.Calls.
+	AcceptErrors bool `json:"accept_errors,omitempty"`
 }
 
 // Active reports whether a rollout is in progress and not paused.

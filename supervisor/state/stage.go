@@ -134,6 +134,15 @@ func (cmd StallRollout) apply(ch *change) error {
 type ResumeRollout struct {
 	Revision uint64 `json:"revision"`
 	By       string `json:"by"`
+	// AcceptErrors sets Rollout.AcceptErrors.
+	AcceptErrors bool `json:"accept_errors,omitempty"`
+}
+
+func (cmd ResumeRollout) format() int {
+	if cmd.AcceptErrors {
+		return stateformat.Calls
+	}
+	return stateformat.Stages
 }
 
 func (cmd ResumeRollout) apply(ch *change) error {
@@ -148,6 +157,7 @@ func (cmd ResumeRollout) apply(ch *change) error {
 	}
 	ch.Rollout.Failed = nil
 	ch.Rollout.Last = ""
+	ch.Rollout.AcceptErrors = ch.Rollout.AcceptErrors || cmd.AcceptErrors
 	for _, name := range ch.Rollout.Services {
 		ch.Failures = ch.Failures.Delete(name)
 		jobs{ch}.retry(name)

@@ -56,6 +56,7 @@ const (
 	// is written with its default. It also adds partial rollbacks, canceled tasks, and the check of a primary's
 	// WAL before its start.
 	Throughput = 20
-	// Calls adds sites that serve the calls of other containers.
+	// Calls adds sites that serve the calls of other containers, and releases that accept errors. Its leaders
+	// understand samples of 4xx responses.
 	Calls = 21
 )

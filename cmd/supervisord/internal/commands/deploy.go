@@ -49,6 +49,7 @@ type deployFlags struct {
 	expire, idle             optionalDuration
 	envFile                  string
 	shareSecrets             bool
+	acceptErrors             bool
 	// kind is what the cluster knows about the side project.
 	kind api.ProjectKind
 	// invalid holds the problems that up found, if the cluster's files may solve them.
@@ -107,6 +108,7 @@ func Deploy(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, without secret values, and change nothing")
 	c.Flags().BoolVar(&f.rehearse, "rehearse", false, "run the migrations on a copy of the newest PostgreSQL backup, and change nothing")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
+	f.registerAcceptErrors(c)
 	c.Flags().BoolVar(&f.resume, "resume", false, "continue the paused release")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().StringVar(&f.canary, "canary", "", "deploy as a canary that receives this percentage of requests, such as 10%")
@@ -115,14 +117,18 @@ func Deploy(e cli.Env) *cobra.Command {
 	f.Register(c)
 	cli.GroupFlags(c, "Image flags", "image", "only", "pull", "build", "no-cache", "upload")
 	cli.GroupFlags(c, "Side project flags", "env-file", "expire", "idle", "share-secrets")
-	cli.GroupFlags(c, "Flags that override safety checks", "change-storage", "no-backup", "no-version-check", "overwrite", "replace-project")
+	cli.GroupFlags(c, "Flags that override safety checks", "accept-errors", "change-storage", "no-backup", "no-version-check", "overwrite", "replace-project")
 	cli.GroupFlags(c, "Output and waiting flags", "detach", "json", "timeout")
 	return c
 }
 
+func (f *deployFlags) registerAcceptErrors(c *cobra.Command) {
+	c.Flags().BoolVar(&f.acceptErrors, "accept-errors", false, "do not fail this release because clients get errors or slow responses")
+}
+
 // request builds the deploy request from the flags.
 func (f *deployFlags) request(ctx context.Context) (d api.Deploy, err error) {
-	d = api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup, Only: f.only, Pull: f.pull}
+	d = api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup, AcceptErrors: f.acceptErrors, Only: f.only, Pull: f.pull}
 	d.Confirm = f.confirm.confirmed()
 	d.NoVersionCheck = f.confirm.noVersionCheck
 	if d.Text, err = composeText(f.In, f.file); err != nil {
@@ -194,7 +200,7 @@ func (f *deployFlags) resumeRelease(ctx context.Context) error {
 		if !slices.ContainsFunc(all.Releases, func(r api.Release) bool { return r.InForce && r.State == state.ReleasePaused }) {
 			return &api.Error{Status: http.StatusConflict, Message: "no release is paused", Hint: "run supervisord revisions to list the releases"}
 		}
-		return f.deploy(ctx, client, api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup})
+		return f.deploy(ctx, client, api.Deploy{By: "a deploy by " + f.User(), NoBackup: f.noBackup, AcceptErrors: f.acceptErrors})
 	})
 }
 

@@ -75,6 +75,7 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
 	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what the deploy would change, without secret values, and change nothing")
+	f.registerAcceptErrors(c)
 	f.registerProjectOptions(c)
 	f.confirm.register(c)
 	restore.register(c)
@@ -82,7 +83,7 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
 	c.MarkFlagsMutuallyExclusive("dry-run", "restore-from")
 	cli.GroupFlags(c, "Side project flags", "env-file", "expire", "idle", "share-secrets")
 	cli.GroupFlags(c, "Restore flags", "restore-from", "signed-by", "trust")
-	cli.GroupFlags(c, "Flags that override safety checks", "change-storage", "no-backup", "no-version-check", "overwrite", "replace-project")
+	cli.GroupFlags(c, "Flags that override safety checks", "accept-errors", "change-storage", "no-backup", "no-version-check", "overwrite", "replace-project")
 	cli.GroupFlags(c, "Output and waiting flags", "detach", "json", "timeout")
 	return c
 }
@@ -165,7 +166,7 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 		return nil
 	}
 	f.Screen().Table(append([][]console.Cell{console.Cells("SERVICE", "ADDRESS")}, sites...))
-	return nil
+	return f.ReportCertificates(ctx, client, *spec)
 }
 
 // stoppedOf returns the services that an operator has stopped.

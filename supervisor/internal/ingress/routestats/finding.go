@@ -27,6 +27,10 @@ type Finding struct {
 	Service string `json:"service"`
 	// Route is redacted.
 	Route string `json:"route"`
+	// Routes and Status replace Route if the site has stopped serving pages without errors. They are the number of
+	// routes that show it, and their latest status.
+	Routes int `json:"routes,omitempty"`
+	Status int `json:"status,omitempty"`
 	// Revision introduced the failing version, and Good is the healthy revision before it.
 	Revision uint64 `json:"revision"`
 	Good     uint64 `json:"good"`
@@ -50,6 +54,10 @@ type Tally struct {
 
 // String describes the evidence.
 func (f Finding) String() string {
+	if f.Routes > 0 {
+		return fmt.Sprintf("no pages are served: %d sampled requests got statuses such as %d, on routes where revision %d served %d of %d",
+			f.After.Of, f.Status, f.Good, f.Before.Of-f.Before.Failed, f.Before.Of)
+	}
 	return fmt.Sprintf("%s failed %d of %d sampled requests, compared with %d of %d for revision %d",
 		f.Route, f.After.Failed, f.After.Of, f.Before.Failed, f.Before.Of, f.Good)
 }
@@ -64,6 +72,8 @@ type comparison struct {
 	// since is the time of the release, and ready the number of its ready instances.
 	since time.Time
 	ready int
+	// healthPath is x-ingress.health.path.
+	healthPath string
 }
 
 func (s site) findings(c state.Cluster, name string) (all []Finding) {
@@ -72,6 +82,7 @@ func (s site) findings(c state.Cluster, name string) (all []Finding) {
 		return nil
 	}
 	k := comparison{site: s, old: versionIn(good.Spec, name), fresh: versionIn(c.Spec, name), since: change.At}
+	k.healthPath = c.Spec.Services[name].Ingress.Health.Path
 	for i := range c.Replicas(name) {
 		if i.Phase == state.Ready && i.Revision == k.fresh.site {
 			k.ready++
@@ -84,6 +95,9 @@ func (s site) findings(c state.Cluster, name string) (all []Finding) {
 			all = append(all, f)
 		}
 	}
+	if f := (Finding{Service: name, Revision: change.Revision, Good: good.Revision}); k.judgePages(&f) {
+		all = append(all, f)
+	}
 	return all
 }
 
@@ -95,7 +109,7 @@ func (k comparison) judge(h *history, f *Finding) bool {
 	}
 	after := w.responses.where(func(r response) bool { return !r.at.Before(k.since) })
 	failures := after.where(failed)
-	if !isNearlyAll(failures, after) {
+	if !isNearlyAll(failures, slices.Concat(after, k.newRejections(h, failures))) {
 		return false
 	}
 	before := k.baseline(h)
@@ -121,6 +135,23 @@ func (k comparison) judge(h *history, f *Finding) bool {
 	f.Broken = lasting && widespread && p <= brokenChance
 	f.Certain = f.Broken && f.Isolated && p <= certainChance
 	return true
+}
+
+// newRejections returns the 4xx responses of a route that used to have few. The stray errors of a retired route
+// would otherwise be all of its responses. A client without errors counts once, so that a scanner hides no fault.
+func (k comparison) newRejections(h *history, failures responses) (all responses) {
+	rejected := func(r response) bool { return isRejection(r.status) }
+	before := h.of(k.old).outcomes
+	if float64(len(before.where(rejected))) > (1-nearlyAll)*float64(len(before)) {
+		return nil
+	}
+	for _, r := range h.of(k.fresh).outcomes.where(rejected) {
+		isSameClient := func(other response) bool { return other.client == r.client }
+		if slices.ContainsFunc(failures, isSameClient) || !slices.ContainsFunc(all, isSameClient) {
+			all = append(all, r)
+		}
+	}
+	return all
 }
 
 func isNearlyAll(part, all responses) bool {

@@ -29,6 +29,7 @@ type response struct {
 	at       time.Time
 	instance string
 	client   uint32
+	status   int
 	failed   bool
 }
 
@@ -53,6 +54,10 @@ type window struct {
 	responses responses
 	// worked is set once the version has served the route. Later failures are not due to its release.
 	worked bool
+	// outcomes holds the responses below 500, in which everything but a page has failed. hasServed is set
+	// once one was a page.
+	outcomes  responses
+	hasServed bool
 }
 
 // history is the record of one route.
@@ -75,17 +80,20 @@ func (h *history) of(v version) window {
 }
 
 func (h *history) add(v version, r response) {
-	h.samples++
-	h.last = r.at
-	if !r.failed && len(h.clients) < leastClients && !slices.Contains(h.clients, r.client) {
-		h.clients = append(h.clients, r.client)
-	}
 	w := h.of(v)
-	if n := len(w.responses); n >= perSecond && w.responses[n-perSecond].at.Unix() == r.at.Unix() {
-		return
+	w.addOutcome(r)
+	// A 4xx response shows neither that a route works nor that it fails.
+	if !isRejection(r.status) {
+		h.samples++
+		h.last = r.at
+		if !r.failed && len(h.clients) < leastClients && !slices.Contains(h.clients, r.client) {
+			h.clients = append(h.clients, r.client)
+		}
+		if !w.responses.isSaturated(r.at) {
+			w.responses = appendBounded(w.responses, r, windowSize)
+			w.worked = w.worked || w.responses.endWith(streak, succeeded)
+		}
 	}
-	w.responses = appendBounded(w.responses, r, windowSize)
-	w.worked = w.worked || w.responses.endWith(streak, succeeded)
 	others := slices.DeleteFunc(h.windows, func(w window) bool { return w.version == v })
 	h.windows = appendBounded(others, w, maxVersions)
 }
@@ -113,10 +121,14 @@ func (s site) prune(now time.Time) {
 
 // excuse drops the failures after a time from the versions under suspicion.
 func (s site) excuse(since time.Time) {
+	isExcused := func(r response) bool { return r.failed && r.at.After(since) }
 	for _, h := range s {
 		for n, w := range h.windows {
 			if !w.worked {
-				h.windows[n].responses = slices.DeleteFunc(w.responses, func(r response) bool { return r.failed && r.at.After(since) })
+				h.windows[n].responses = slices.DeleteFunc(w.responses, isExcused)
+			}
+			if !w.hasServed {
+				h.windows[n].outcomes = slices.DeleteFunc(w.outcomes, isExcused)
 			}
 		}
 	}
@@ -126,7 +138,8 @@ func (s site) excuse(since time.Time) {
 func (s site) hasSuspects() bool {
 	for _, h := range s {
 		for _, w := range h.windows {
-			if !w.worked && slices.ContainsFunc(w.responses, failed) {
+			hasFailed := !w.worked && slices.ContainsFunc(w.responses, failed)
+			if hasFailed || (!w.hasServed && len(w.outcomes) > 0) {
 				return true
 			}
 		}
@@ -196,13 +209,15 @@ func (s site) record(c state.Cluster, name string, unread []delivery, impaired f
 			for _, sample := range samples {
 				i, known := c.Instances.Get(sample.Instance)
 				a := accesslog.Attempt{Status: sample.Status}
-				if !known || (a.Unanswered() && impaired(i.Host)) {
+				// The paths that a scanner guesses take no space.
+				isGuess := isRejection(a.Status) && s[route] == nil
+				if !known || isGuess || (a.Unanswered() && impaired(i.Host)) {
 					continue
 				}
 				if s[route] == nil {
 					s[route] = &history{first: d.at}
 				}
-				s[route].add(version{i.Revision, dependencies}, response{d.at, i.ID, sample.Client, a.Error()})
+				s[route].add(version{i.Revision, dependencies}, response{d.at, i.ID, sample.Client, a.Status, a.Error()})
 			}
 		}
 	}

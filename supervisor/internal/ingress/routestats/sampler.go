@@ -12,7 +12,8 @@ import (
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
 
-// A report has at most routesPerReport routes of a service, and samplesPerReport samples of each.
+// A report has at most routesPerReport routes of a service, and samplesPerReport samples of each. It has
+// as many again with 4xx responses.
 const routesPerReport, samplesPerReport = 64, 4
 
 // Sample is one response.
@@ -28,18 +29,27 @@ type Report map[string]map[string][]Sample
 
 // Sampler builds reports. The zero value is empty.
 type Sampler struct {
-	report Report
-	route  []byte
+	// OmitsRejections omits 4xx responses, which a leader of an earlier version would count as successes.
+	OmitsRejections bool
+
+	// report has the responses other than 4xx. A scanner can fill only rejections.
+	report, rejections Report
+	route              []byte
 }
 
-// Add offers an instance's response. An abandoned request or a 4xx response shows neither that a route
-// works nor that it fails, so the paths that a scanner guesses take no space.
+func isRejection(status int) bool { return status/100 == 4 }
+
+// Add offers an instance's response. An abandoned request shows neither that a route works nor that it fails.
 func (s *Sampler) Add(service, instance string, method, uri []byte, a accesslog.Attempt) {
-	if a.Status == 0 || a.Status/100 == 4 {
+	if a.Status == 0 || (isRejection(a.Status) && s.OmitsRejections) {
 		return
 	}
 	s.route = route.Append(s.route[:0], method, uri)
-	routes := s.report[service]
+	to := &s.report
+	if isRejection(a.Status) {
+		to = &s.rejections
+	}
+	routes := (*to)[service]
 	samples, known := routes[string(s.route)]
 	if len(samples) == samplesPerReport || (!known && len(routes) == routesPerReport) {
 		return
@@ -49,19 +59,27 @@ func (s *Sampler) Add(service, instance string, method, uri []byte, a accesslog.
 			return
 		}
 	}
-	if s.report == nil {
-		s.report = Report{}
+	to.add(service, string(s.route), Sample{Instance: instance, Client: a.Client, Status: a.Status})
+}
+
+func (r *Report) add(service, route string, samples ...Sample) {
+	if *r == nil {
+		*r = Report{}
 	}
-	if routes == nil {
-		routes = map[string][]Sample{}
-		s.report[service] = routes
+	if (*r)[service] == nil {
+		(*r)[service] = map[string][]Sample{}
 	}
-	routes[string(s.route)] = append(samples, Sample{Instance: instance, Client: a.Client, Status: a.Status})
+	(*r)[service][route] = append((*r)[service][route], samples...)
 }
 
 // Take returns the samples since the last call.
 func (s *Sampler) Take() Report {
 	r := s.report
-	s.report = nil
+	for service, routes := range s.rejections {
+		for route, samples := range routes {
+			r.add(service, route, samples...)
+		}
+	}
+	s.report, s.rejections = nil, nil
 	return r
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -85,6 +86,7 @@ func (k *Counter) prepare() map[string]owner {
 		k.router, k.generation = NewRouter(c), c.Generation()
 	}
 	k.router.domains = c.Domains
+	k.Routes.OmitsRejections = !c.Supports(stateformat.Calls)
 	owners := map[string]owner{}
 	for i := range c.Instances.Values() {
 		if i.Address != "" {
