@@ -60,6 +60,7 @@ func TestAnInstanceIsNotRoutedBeforeItAnswers(t *testing.T) {
 func TestAnInstanceThatNeverAnswersFails(t *testing.T) {
 	never := func(agent.Launch) agenttest.Behaviour { return agenttest.Behaviour{AnswersAfter: time.Hour} }
 	onHost(t, agenttest.Options{Behave: never}, agenttest.BalancerOptions{}, func(r *rig) {
+		r.deploy("web", func(s *state.Service) { s.Update.ReadyWithin = time.Minute })
 		id := r.place("web", 1)
 		time.Sleep(59 * time.Second)
 		if p := r.phase(id); p != state.Starting {

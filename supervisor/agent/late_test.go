@@ -58,6 +58,7 @@ func TestLateReportOfFailedLaunchSparesTheLaunchOfTheNextDaemon(t *testing.T) {
 func TestLateReportOfStartTimeoutSparesReadyInstance(t *testing.T) {
 	onHost(t, agenttest.Options{}, agenttest.BalancerOptions{}, func(r *rig) {
 		deliver := r.state.delayFailures()
+		r.deploy("web", func(s *state.Service) { s.Update.ReadyWithin = time.Minute })
 		r.recovering.Store(true)
 		id := r.place("web", 1)
 		time.Sleep(10 * time.Minute)

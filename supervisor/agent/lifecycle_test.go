@@ -3,6 +3,7 @@ package agent_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -61,6 +62,24 @@ func TestSlowStatefulInstanceIsReportedAndLeftRunning(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDefaultTimeoutSparesTheOnlyHope(t *testing.T) {
+	onHost(t, behaving(agenttest.Behaviour{AnswersAfter: 75 * time.Second}), agenttest.BalancerOptions{}, func(r *rig) {
+		first := r.place("web", 1)
+		time.Sleep(10 * time.Second)
+		second := r.place("web", 2)
+		time.Sleep(90 * time.Second)
+		if r.phase(first) != state.Ready || r.phase(second) != state.Ready || len(r.events(state.EventInstanceSlow)) != 2 {
+			t.Fatalf("the instances are %q and %q: %+v", r.phase(first), r.phase(second), proposed[state.Fail](r.state))
+		}
+		// Now others serve.
+		r.place("web", 3)
+		time.Sleep(70 * time.Second)
+		if f := proposed[state.Fail](r.state); len(f) != 1 || !strings.Contains(f[0].Reason, "raise x-deploy.ready_within") {
+			t.Errorf("reported %+v", f)
+		}
+	})
 }
 
 func TestJobIgnoresHealthCheckOfItsImage(t *testing.T) {

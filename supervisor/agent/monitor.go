@@ -195,8 +195,8 @@ func readyTimeout(s state.Service, i state.Instance, c Container) time.Duration 
 }
 
 // awaitReady polls an instance until it passes its health check, and reports it ready.
-// After the start timeout, a stateless instance fails. A stateful instance may be
-// initializing or recovering its data, so it is reported once and polling continues.
+// After the start timeout, the instance fails. A stateful instance may be initializing or recovering its
+// data, and a service may have no other hope. Such an instance is reported once, and polling continues.
 func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instance, c Container) {
 	limit := readyTimeout(s, i, c)
 	// Use this host's clock, because the times in the state come from another
@@ -204,6 +204,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 	deadline := time.Now().Add(limit)
 	began := time.Now()
 	slow := false
+	var spared time.Time
 	cluster, _ := a.Replica.Current()
 	waking := cluster.Waking(i.Service)
 	var warming warmUp
@@ -237,13 +238,18 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 			deadline = time.Now().Add(limit)
 		case isLocalResourceError(err), !time.Now().After(deadline), extended:
 			// It may be ready, or still has time.
-		case slow:
+		case a.outlastsTimeout(s, i):
+			slow = slow || a.reportSlowStart(ctx, i, limit, err)
+			wait, spared = suspectEvery, time.Now()
+		case time.Since(spared) < limit:
+			// Another instance has only just become ready.
 			wait = suspectEvery
-		case s.Stateful && !i.IsAdopted():
-			slow = a.reportSlowStart(ctx, i, limit, err)
 		default:
 			// An unhealthy adopted container is given back, not removed.
 			reason := fmt.Sprintf("not ready within %s: %v", limit, err)
+			if !i.Returning() && !i.IsAdopted() {
+				reason += "; if it needs longer, raise x-deploy.ready_within"
+			}
 			cluster, _ = a.Replica.Current()
 			cmd = onlyIn(cluster, state.Starting, state.Fail{ID: i.ID, Reason: reason, Return: i.IsAdopted()})
 		}

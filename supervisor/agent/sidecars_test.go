@@ -29,6 +29,8 @@ func TestOwnerWaitsForItsSidecarsStartTimeout(t *testing.T) {
 			return map[string]agenttest.Behaviour{"proxy": {AnswersAfter: start}}[l.Service]
 		}
 		onHost(t, agenttest.Options{Behave: behave}, agenttest.BalancerOptions{}, func(r *rig) {
+			// The default timeout spares a service's only hope.
+			r.ready("web", 2)
 			owner := r.placePair()
 			time.Sleep(10 * time.Minute)
 			if got := r.phase(owner); got != want {

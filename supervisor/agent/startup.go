@@ -21,6 +21,22 @@ func startTimeout(s state.Service, c Container) time.Duration {
 	return limit
 }
 
+// outlastsTimeout reports whether an instance keeps starting after its start timeout. The default timeout spares a
+// stateless one if nothing else serves or would: a replacement would take just as long.
+func (a *Agent) outlastsTimeout(s state.Service, i state.Instance) bool {
+	switch c, _ := a.Replica.Current(); {
+	case i.IsAdopted():
+		return false
+	case s.Stateful:
+		return true
+	case s.Update.ReadyWithin > 0, i.Role != state.RoleServing, i.Returning(), c.InPreview(i.Service):
+		return false
+	default:
+		served := cmp.Or(s.SidecarOf(), i.Service)
+		return c.Working(served) == 0 && !c.HasWayBack(served)
+	}
+}
+
 // RedirectFinder is an optional extension of Prober.
 type RedirectFinder interface {
 	// Redirect runs a service's health check and describes the response if it is a

@@ -73,7 +73,7 @@ func workerExited(name string, exit state.WorkerExit) []Problem {
 	}}
 }
 
-// slowStarts returns a problem for each stateful instance that has exceeded its start
+// slowStarts returns a problem for each instance that has exceeded its start
 // timeout, including instances of services that a rollback has removed.
 func (v View) slowStarts() (all []Problem) {
 	for i := range v.Cluster.Instances.Values() {
@@ -84,9 +84,14 @@ func (v View) slowStarts() (all []Problem) {
 		if _, defined := v.Cluster.Service(i.Service); !defined {
 			hint = fmt.Sprintf("it is removed once it is ready; if it is stuck, run docker stop %s on %s", i.Name, i.Host)
 		}
+		why := "it is stateful"
+		if !v.Cluster.HoldsData(i) {
+			why = "no other instance serves"
+			hint = "follow it with supervisord logs " + i.Service + "; if such a start is normal, raise x-deploy.ready_within"
+		}
 		all = append(all, Problem{
 			Key: SlowStart, Severity: state.SeverityWarning, Subject: about.Service.Subject(i.Service), Since: i.PhaseAt,
-			Summary: fmt.Sprintf("%s is still starting and is left running because it is stateful: %s", i.Name, i.SlowStart), Hint: hint,
+			Summary: fmt.Sprintf("%s is still starting and is left running because %s: %s", i.Name, why, i.SlowStart), Hint: hint,
 		})
 	}
 	return all

@@ -50,7 +50,7 @@ const (
 	JobFailed Key = "job_failed"
 	// JobMissed reports that a scheduled job did not start at its scheduled time.
 	JobMissed Key = "job_missed"
-	// SlowStart reports that a stateful instance is still starting after its start timeout.
+	// SlowStart reports that an instance is still starting after its start timeout.
 	SlowStart Key = "slow_start"
 	// OutOfMemory means that processes in running instances are repeatedly killed for memory.
 	OutOfMemory Key = "out_of_memory"

@@ -11,7 +11,7 @@ import (
 func lifecycle(e state.Event) string {
 	switch e.Kind {
 	case state.EventInstanceSlow:
-		return fmt.Sprintf("%s is still starting after %s and is left running because it is stateful: %s",
+		return fmt.Sprintf("%s is still starting after %s and is left running: %s; x-deploy.ready_within sets that timeout",
 			e.Instance, state.Brief(e.Duration), e.Reason)
 	case state.EventProcessKilled:
 		return "a process in " + e.Instance + " ran out of memory and was killed; the instance keeps running"

@@ -59,7 +59,7 @@ func kinds() map[problems.Key]string {
 		problems.JobFailed:           "a job has failed",
 		problems.JobMissed:           "a scheduled job did not start at its scheduled time",
 		problems.OutOfMemory:         "processes in running instances were killed for memory three times in ten minutes",
-		problems.SlowStart:           "a stateful instance is still starting after `x-deploy.ready_within`",
+		problems.SlowStart:           "an instance is still starting after `x-deploy.ready_within`",
 		problems.ServiceExited:       "a service without `restart` exited with code 0 after running for longer than `above`",
 		problems.ActionPending:       "other work is due but blocked",
 		problems.ImageMissing:        "the image of a running instance or a scheduled job is missing from its host",
