@@ -266,7 +266,7 @@ def application(env, respond):
 	// Both pools run one script, which learns its definition from the environment.
 	root := t.TempDir()
 	testenv.WriteFiles(t, root, map[string]string{"index.php": `<?php
-		if ($_SERVER["REQUEST_URI"] == "/" . getenv("DEFINITION") . ".js") { exit("found"); }
+		if ($_SERVER["REQUEST_URI"] == "/" . getenv("DEFINITION") . ".js") { header("Content-Type: text/javascript"); exit("found"); }
 		http_response_code(404); echo "own page";`})
 	php, uwsgi := site("a"), site("a")
 	php.Ingress.Protocol, php.Ingress.FastCGI.Root = lbconfig.ProtocolFastCGI, root
