@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -44,7 +45,7 @@ func withCalls(sc scenario, g generator, forced bool) scenario {
 	keys.set("backend", keyReplicas, strconv.Itoa(1+g.intn(3)))
 	keys.set("web", "x-ingress.internal", pick(&g, "", "true"))
 	if sc.project.has("wiki", "x-ingress") {
-		keys = keys.with(internalKeys("wiki"))
+		maps.Copy(keys, internalKeys("wiki"))
 		keys.set("wiki", "x-ingress.hosts", "")
 	}
 	sc.project = sc.project.with(keys)
