@@ -374,3 +374,24 @@ func TestPageInPlaceOfAnAssetIsNotCached(t *testing.T) {
 		}
 	})
 }
+
+func TestPageIsServedIfNoAssetIsWithinReach(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t)
+	p.change = append(p.change, withLua)
+	s := siteOf(singlePageServers(t, "old"), []lbconfig.Server{{Instance: "new", Address: freeAddress(t), Definition: "new"}})
+	s.Ingress.Hosts = []string{lbconfig.AnyHost}
+	p.serve(s)
+	for n := range 8 {
+		if a := p.do(fmt.Sprint("GET /wiki/Node.js?", n), "Host: a.test", "Accept: text/html"); a.body != "page" || a.StatusCode != http.StatusOK {
+			t.Errorf("a navigation got %s", a.Status)
+		}
+		resp, err := http.Get(fmt.Sprint("http://", p.public, "/new.js?", n))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := resp.Body.Close(); err != nil || resp.StatusCode != http.StatusOK {
+			t.Errorf("a script got %s, %v", resp.Status, err)
+		}
+	}
+}
