@@ -13,6 +13,9 @@ import (
 const (
 	// recheckInterval is the interval between checks of a name whose order has failed.
 	recheckInterval = 15 * time.Second
+	// propagation is how long the check must have passed. The CA may ask a name server that lags, and another
+	// failure lengthens the backoff.
+	propagation = time.Minute
 	// earlyOrderInterval is the least time between a name's early orders. With the backoff, it keeps a name whose
 	// check flaps within Let's Encrypt's five failed validations per hour.
 	earlyOrderInterval = time.Hour
@@ -29,9 +32,8 @@ type nameChecker interface {
 type recheck struct {
 	cluster Cluster
 	network nameChecker
-	// astray holds the names whose last check failed, and demanded the time of each name's last early order.
-	astray   map[string]bool
-	demanded map[string]time.Time
+	// astray holds the time of each name's last failed check, and demanded that of its last early order.
+	astray, demanded map[string]time.Time
 }
 
 // leadRechecks checks the names whose orders have failed until ctx is canceled.
@@ -49,7 +51,7 @@ func (k *Certifier) leadRechecks(ctx context.Context) error {
 
 func (r *recheck) once(ctx context.Context) error {
 	c, _ := r.cluster.Current()
-	astray := map[string]bool{}
+	astray := map[string]time.Time{}
 	// A side project must not choose the addresses to which the leader connects.
 	for h := range c.Main().Spec.SecureHosts() {
 		order, _ := c.CertOrders.Get(h.Name)
@@ -57,15 +59,20 @@ func (r *recheck) once(ctx context.Context) error {
 			continue
 		}
 		if r.network.Check(ctx, c.ID, lbconfig.Ingress{Hosts: []string{h.Name}}, h.Name) != "" {
-			astray[h.Name] = true
+			astray[h.Name] = r.cluster.Now()
 			continue
 		}
 		now := r.cluster.Now()
+		failed, hasFailed := r.astray[h.Name]
+		if hasFailed && now.Sub(failed) < propagation {
+			astray[h.Name] = failed
+			continue
+		}
 		// The check took time, in which a regular order may have started or succeeded.
 		latest, _ := r.cluster.Current()
 		order, _ = latest.CertOrders.Get(h.Name)
 		isWaiting := order.Failures > 0 && !order.Ended.IsZero() && now.Before(order.Next)
-		if !r.astray[h.Name] || !isWaiting || now.Sub(r.demanded[h.Name]) < earlyOrderInterval {
+		if !hasFailed || !isWaiting || now.Sub(r.demanded[h.Name]) < earlyOrderInterval {
 			continue
 		}
 		if err := r.demand(ctx, h.Name); err != nil {
