@@ -33,7 +33,7 @@ func (a *Agent) outlastsTimeout(s state.Service, i state.Instance) bool {
 		return false
 	default:
 		served := cmp.Or(s.SidecarOf(), i.Service)
-		return c.Working(served) == 0 && !c.HasWayBack(served)
+		return c.Working(served) == 0 && !c.HasWayBack(served) && !c.HasWayBack(i.Service)
 	}
 }
 
