@@ -24,7 +24,7 @@ func onTrial(c state.Cluster, s state.Service, i state.Instance) bool {
 	if i.Role == state.RoleCanary {
 		return true
 	}
-	if ro := c.Rollout; !ro.Active() || ro.Back || ro.AcceptErrors {
+	if ro := c.Rollout; !ro.Active() || ro.Back || c.AcceptsErrors() {
 		return false
 	}
 	good, retained := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))

@@ -57,6 +57,7 @@ func visitPages(t *testing.T, replicas int, loads []routeLoad) *visited {
 
 func TestReleaseWithoutPagesFails(t *testing.T) {
 	works := func(path string) routeLoad { return routeLoad{path: path, rate: 2} }
+	gone := func(path string) routeLoad { return routeLoad{path: path, rate: 4, status: inV2(http.StatusNotFound)} }
 	later := func(path string, status int) routeLoad {
 		return routeLoad{path: path, rate: 10, status: func(i state.Instance) int {
 			if isV2(i) {
@@ -81,6 +82,9 @@ func TestReleaseWithoutPagesFails(t *testing.T) {
 		"three retired routes":     {append(pages(3, http.StatusNotFound), works("/items")), false},
 		"the front page redirects": {[]routeLoad{{path: "/", rate: 15, status: inV2(http.StatusFound)}}, false},
 		"all sessions end":         {append(pages(8, http.StatusFound), later("/login", http.StatusOK)), false},
+		"retired documents":        {[]routeLoad{works("/"), works("/a.html"), gone("/b.html"), gone("/c.html"), gone("/d.html"), gone("/e.html")}, false},
+		"replaced scripts":         {[]routeLoad{works("/"), gone("/a.js"), gone("/b.js"), gone("/c.js"), gone("/d.js")}, false},
+		"a static login page":      {append(pages(8, http.StatusFound), later("/login.html", http.StatusOK)), false},
 		"a scanner":                {[]routeLoad{works("/a"), works("/b"), scanner}, false},
 		"revalidation":             {pages(3, http.StatusNotModified), false},
 	} {
@@ -129,10 +133,10 @@ func TestAcceptedErrorsApplyToOneRelease(t *testing.T) {
 	for range 180 {
 		v.step()
 	}
-	if got, why := v.stands(revision); got != state.ReleaseHealthy {
-		t.Fatalf("with the flag, the release is %s: %s", got, why)
+	if got, why := v.stands(revision); got != state.ReleaseHealthy || v.routeProblem().Key != "" {
+		t.Fatalf("with the flag, the release is %s (%s), the problem %q", got, why, v.routeProblem().Summary)
 	}
-	if v.release(shop("web", "v3", 2)); v.Rollout.AcceptErrors {
+	if v.release(shop("web", "v3", 2)); v.AcceptsErrors() {
 		t.Error("the next release accepts errors too")
 	}
 }

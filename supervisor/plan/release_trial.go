@@ -87,7 +87,7 @@ func failForResponses(d *draft, s state.Service, why string) {
 // isJudged reports whether the responses of a long-running service that the release changes can fail the release.
 func isJudged(c state.Cluster, s state.Service, good state.Spec) bool {
 	isChanged := c.Rollout.Of(s.Name) && s.Hash != good.Services[s.Name].Hash
-	return isChanged && !s.Once() && !s.Update.Tolerates(1, 1) && !c.Rollout.AcceptErrors
+	return isChanged && !s.Once() && !s.Update.Tolerates(1, 1) && !c.AcceptsErrors()
 }
 
 // ownTrial compares a site's new instances with its old instances, or with the instances

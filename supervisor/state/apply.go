@@ -219,7 +219,9 @@ func (cmd SetSpec) apply(ch *change) error {
 	// release.
 	if cmd.By != "" {
 		ch.beginRelease(old, Release{By: cmd.By})
-		ch.Rollout.AcceptErrors = cmd.AcceptErrors && ch.Rollout.Revision != 0
+		if cmd.AcceptErrors {
+			ch.acceptErrors()
+		}
 	}
 	if cmd.By != "" && !cmd.BackedUp {
 		ch.awaitBackups(old)

@@ -77,7 +77,7 @@ type SetSpec struct {
 	Backups map[string]string `json:"backups,omitzero"`
 	// Options applies only within InProject.
 	Options ProjectOptions `json:"options,omitzero"`
-	// AcceptErrors sets Rollout.AcceptErrors.
+	// AcceptErrors sets Release.AcceptErrors.
 	AcceptErrors bool `json:"accept_errors,omitempty"`
 }
 

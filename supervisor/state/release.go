@@ -41,6 +41,9 @@ type Release struct {
 	// Rollback is the last rollback with data that was prepared while this release was active. It requires
 	// stateformat.Avoidance.
 	Rollback *PreparedRollback `json:"rollback,omitempty"`
+
+	// AcceptErrors keeps the responses that clients get from failing the release. It requires stateformat.Calls.
+	AcceptErrors bool `json:"accept_errors,omitempty"`
 }
 
 // ReleaseState is the status of a release.
@@ -95,15 +98,27 @@ type Rollout struct {
 	// Ran maps a stateful service to the definition that was last placed on its data.
 	Ran map[string]string `json:"ran,omitempty"`
 
-	// The next fields require stateformat.DataFacts.
+	// The remaining fields require stateformat.DataFacts.
 
 	// Index is the Raft log index at which the rollout started.
 	Index uint64 `json:"index,omitempty"`
 	// Restores lists the backups that must be restored before the rollback is healthy, in order.
 	Restores []Restore `json:"restores,omitempty"`
+}
 
-	// AcceptErrors keeps the responses that clients get from failing the release. It requires stateformat.Calls.
-	AcceptErrors bool `json:"accept_errors,omitempty"`
+// AcceptsErrors reports whether the release in progress has Release.AcceptErrors.
+func (c Cluster) AcceptsErrors() bool {
+	r, _ := c.Releases.Get(ReleaseKey(c.Rollout.Revision))
+	return r.AcceptErrors
+}
+
+// acceptErrors sets AcceptErrors for the release in progress, if there is one.
+func (ch *change) acceptErrors() {
+	key := ReleaseKey(ch.Rollout.Revision)
+	if r, ok := ch.Releases.Get(key); ok {
+		r.AcceptErrors = true
+		ch.Releases = ch.Releases.Put(key, r)
+	}
 }
 
 // Active reports whether a rollout is in progress and not paused.

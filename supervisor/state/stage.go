@@ -134,7 +134,7 @@ func (cmd StallRollout) apply(ch *change) error {
 type ResumeRollout struct {
 	Revision uint64 `json:"revision"`
 	By       string `json:"by"`
-	// AcceptErrors sets Rollout.AcceptErrors.
+	// AcceptErrors sets Release.AcceptErrors.
 	AcceptErrors bool `json:"accept_errors,omitempty"`
 }
 
@@ -157,7 +157,9 @@ func (cmd ResumeRollout) apply(ch *change) error {
 	}
 	ch.Rollout.Failed = nil
 	ch.Rollout.Last = ""
-	ch.Rollout.AcceptErrors = ch.Rollout.AcceptErrors || cmd.AcceptErrors
+	if cmd.AcceptErrors {
+		ch.acceptErrors()
+	}
 	for _, name := range ch.Rollout.Services {
 		ch.Failures = ch.Failures.Delete(name)
 		jobs{ch}.retry(name)

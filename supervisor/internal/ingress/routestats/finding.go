@@ -78,7 +78,7 @@ type comparison struct {
 
 func (s site) findings(c state.Cluster, name string) (all []Finding) {
 	good, change := lastChange(c, name)
-	if good.Revision == 0 || change.Revision == 0 {
+	if good.Revision == 0 || change.Revision == 0 || change.AcceptErrors {
 		return nil
 	}
 	k := comparison{site: s, old: versionIn(good.Spec, name), fresh: versionIn(c.Spec, name), since: change.At}

@@ -2,8 +2,8 @@ package routestats
 
 import (
 	"maps"
+	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/route"
@@ -45,8 +45,10 @@ type pageLoss struct {
 	// routes that the new version has served.
 	lost, rejected, serving int
 	isFrontRejected         bool
-	before                  Tally
-	after                   responses
+	// isHealthServed is set if the new version has served the health check's path, which does not count in serving.
+	isHealthServed bool
+	before         Tally
+	after          responses
 	// affectsClients is set if the responses of any of those routes show more than one client's bad input.
 	affectsClients bool
 }
@@ -55,10 +57,14 @@ func (k comparison) pageLoss() (l pageLoss) {
 	for _, key := range slices.Sorted(maps.Keys(k.site)) {
 		h := k.site[key]
 		w := h.of(k.fresh)
-		if w.hasServed {
-			if !k.isAncillary(key) {
-				l.serving++
-			}
+		switch {
+		case isFile(key):
+			continue
+		case w.hasServed && k.isHealthCheck(key):
+			l.isHealthServed = true
+			continue
+		case w.hasServed:
+			l.serving++
 			continue
 		}
 		after := w.outcomes.where(func(r response) bool { return !r.at.Before(k.since) })
@@ -80,15 +86,25 @@ func (k comparison) pageLoss() (l pageLoss) {
 	return l
 }
 
-// isAncillary reports whether a route may work although the application does not: the health check, or a file.
-func (k comparison) isAncillary(key string) bool {
-	isFile := strings.Contains(key[strings.LastIndexByte(key, '/'):], ".") && !strings.HasSuffix(key, ".php")
-	return isFile || (len(k.healthPath) > 1 && key == string(route.Append(nil, []byte("GET"), []byte(k.healthPath))))
+// isFile reports whether a route is that of a static file, which may work although the application does not.
+func isFile(key string) bool {
+	return slices.Contains([]string{
+		".avif", ".css", ".gif", ".ico", ".jpeg", ".jpg", ".js", ".map", ".mjs", ".pdf", ".png", ".svg", ".ttf", ".txt", ".wasm",
+		".webmanifest", ".webp", ".woff", ".woff2", ".xml",
+	}, path.Ext(key))
+}
+
+func (k comparison) isHealthCheck(key string) bool {
+	return len(k.healthPath) > 1 && key == string(route.Append(nil, []byte("GET"), []byte(k.healthPath)))
 }
 
 // isComplete reports whether the site has stopped serving pages.
 func (l pageLoss) isComplete() bool {
 	if l.lost < leastLost && !l.isFrontRejected {
+		return false
+	}
+	// That path may be the login page.
+	if l.rejected == 0 && l.isHealthServed {
 		return false
 	}
 	return l.serving == 0 || float64(l.rejected) >= nearlyAll*float64(l.rejected+l.serving)
