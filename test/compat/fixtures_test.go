@@ -70,6 +70,7 @@ func fixtures() []fixture {
 		{"v18", 18, "d87df0c7", 6, 3, true, "490046e9984defa3"},
 		{"v19", 19, "c112898f", 6, 3, true, "90dedb96ba90a106"},
 		{"v20", 20, "104674f3", 6, 3, true, "6ef437fc0368f625"},
+		{"v21", 21, "37fc6abd", 6, 3, true, "369bae65516b568a"},
 	}
 }
 
