@@ -125,14 +125,16 @@ type ownView struct {
 	Directives string
 	// RequestLog is Supplement.Requests if the directives configure a log.
 	RequestLog string
-	Pages      []page
-	Files      []filesView
+	// CustomHeaders lists the request headers that the directives set for the entire site.
+	CustomHeaders []string
+	Pages         []page
+	Files         []filesView
 }
 
 func viewOfOwn(s Site, id string, c Config) ownView {
 	texts := cmp.Or(c.Texts, defaultTexts)
 	own := s.Ingress.Own
-	v := ownView{Files: viewsOfFiles(own.Files)}
+	v := ownView{Files: viewsOfFiles(own.Files), CustomHeaders: own.Directives.requestHeaders()}
 	if name := c.directivesOf(s).name(directivesExt); name != "" {
 		v.Directives = path.Join(texts, name)
 		if own.Directives.LogsItself() {

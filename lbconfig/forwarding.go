@@ -1,6 +1,7 @@
 package lbconfig
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -111,12 +112,37 @@ func (v siteView) RequestHeaders() []header {
 func (v siteView) ProxyHeaders() string {
 	var b strings.Builder
 	for _, h := range v.RequestHeaders() {
+		if slices.Contains(v.CustomHeaders, strings.ToLower(h.Name)) {
+			// nginx would send both values.
+			h.Value = ""
+		}
 		b.WriteString("\n    proxy_set_header " + h.Name + " " + quote(h.Value) + ";")
 		for _, name := range lookalikes(h.Name) {
 			b.WriteString(" proxy_set_header " + name + ` "";`)
 		}
 	}
 	return b.String()
+}
+
+var (
+	comment        = regexp.MustCompile(`(?m)(^|[\s;{}])#.*`)
+	innermostBlock = regexp.MustCompile(`\{[^{}]*\}`)
+	setHeader      = regexp.MustCompile(`(?:^|[\s;])proxy_set_header\s+["']?([\w-]+)`)
+)
+
+// requestHeaders returns the lowercase names of the headers that directives set outside of any block.
+func (t Text) requestHeaders() (names []string) {
+	if !strings.Contains(t.Text, "proxy_set_header") {
+		return nil
+	}
+	text := comment.ReplaceAllString(t.Text, "$1")
+	for innermostBlock.MatchString(text) {
+		text = innermostBlock.ReplaceAllString(text, ";")
+	}
+	for _, m := range setHeader.FindAllStringSubmatch(text, -1) {
+		names = append(names, strings.ToLower(m[1]))
+	}
+	return names
 }
 
 // maxSpelledDashes limits the spellings of one name, which double with each dash.
