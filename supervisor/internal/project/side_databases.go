@@ -178,6 +178,12 @@ func databaseVariable(env map[string]string, prefix string) string {
 			return prefix + suffix
 		}
 	}
+	// An application may share the variable of the server's image, as in DATABASE_HOST with POSTGRES_DB.
+	for _, name := range []string{"POSTGRES_DB", "PGDATABASE", "MYSQL_DATABASE", "MARIADB_DATABASE", "DB_NAME", "DATABASE_NAME"} {
+		if env[name] != "" && (prefix == "DB_" || prefix == "DATABASE_") {
+			return name
+		}
+	}
 	return ""
 }
 

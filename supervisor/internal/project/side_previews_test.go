@@ -371,3 +371,19 @@ func TestPreviewFindsProductionsDatabaseInAHook(t *testing.T) {
 		withMain(t, files).wantRejected(declared(true), newDirectory(t, files).request(), "would get secrets of the main project: "+want)
 	}
 }
+
+func TestPreviewMayNameItsDatabaseLikeTheServersImage(t *testing.T) {
+	project := func(database string) map[string]string {
+		return map[string]string{
+			composeFile: "name: shop\n" + webWith("env_file: .env"), ".env": "DATABASE_HOST=db.provider.test\nPOSTGRES_DB=" + database,
+		}
+	}
+	h := withMain(t, project("shop"))
+	same, own := newDirectory(t, project("shop")).request(), newDirectory(t, project("pr_1")).request()
+	same.Project.Checkout.ShareSecrets, own.Project.Checkout.ShareSecrets = true, true
+	_, err := h.releases.In(preview(false)).Deploy(t.Context(), same)
+	if e, rejected := errors.AsType[*exchange.Error](err); !rejected || strings.Contains(e.Hint, "--share-secrets") {
+		t.Errorf("production's database gives %#v", err)
+	}
+	h.deployTo(preview(false), own)
+}

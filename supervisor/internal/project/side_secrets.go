@@ -52,7 +52,7 @@ func (s Side) checkSecrets(c state.Cluster, spec state.Spec, b *state.Bundle) (w
 			}
 		}
 		if len(added) > 0 {
-			return nil, s.denial(owner, added, entries)
+			return nil, s.denial(owner, added, entries, checkout.ShareSecrets)
 		}
 		if len(kept) > 0 {
 			warnings = append(warnings, "this project shares secrets with "+owner+": "+listOf(kept))
@@ -72,8 +72,11 @@ func shareEntry(c state.Cluster, project string, names []string) string {
 	return slices.Min(names)
 }
 
-func (s Side) denial(owner string, names, entries []string) error {
-	hint := "give the project its own values, for example with --env-file FILE, or add --share-secrets if both projects must have them"
+func (s Side) denial(owner string, names, entries []string, confirmed bool) error {
+	hint := "give the project its own values, for example with --env-file FILE"
+	if !confirmed {
+		hint += ", or add --share-secrets if both projects must have them"
+	}
 	if side := s.own.side; side.Declared != nil {
 		hint = "put the preview's own secrets and database addresses into .env.preview; if both projects must have them, add " +
 			listOf(entries) + " to x-supervisor.previews.share"
