@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/sink"
+	"github.com/supervisord/supervisord/supervisor/compose/internal/dbimage"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -94,7 +95,7 @@ func readBackupSchedules(r *report, p place, v *value, b *state.Backup) {
 // backupEngine guesses the engine from the image. MariaDB is compatible with
 // MySQL, but its tools have different names.
 func backupEngine(image string) string {
-	engine := guessEngine(image)
+	engine := dbimage.Engine(image)
 	name, _, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
 	if engine == "mysql" && strings.HasPrefix(name, "mariadb") {
 		return "mariadb"

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/compose/internal/dbimage"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -15,29 +16,11 @@ func enginePort(engine string) int {
 	return map[string]int{"postgres": 5432, "mysql": 3306, "redis": 6379}[engine]
 }
 
-// guessEngine infers the database engine from the last part of an image name:
-// "docker.io/library/postgres:16" is postgres. It returns "" for unknown
-// images.
-func guessEngine(image string) string {
-	name, _, _ := strings.Cut(image, "@")
-	name = name[strings.LastIndex(name, "/")+1:]
-	name, _, _ = strings.Cut(name, ":")
-	switch name {
-	case "postgres", "postgresql", "postgis", "pgvector", "timescaledb", "timescaledb-ha":
-		return "postgres"
-	case "mysql", "mysql-server", "mariadb", "percona", "percona-server":
-		return "mysql"
-	case "redis", "redis-stack-server", "valkey":
-		return "redis"
-	}
-	return ""
-}
-
 // readDatabase reads x-database, which is false or {engine: postgres, port:
 // 5432}. If v is nil, the engine is inferred from the image.
 func readDatabase(r *report, p place, v *value, service, image string) *state.Database {
 	if v == nil {
-		if engine := guessEngine(image); engine != "" {
+		if engine := dbimage.Engine(image); engine != "" {
 			return &state.Database{Name: service, Engine: engine, Port: enginePort(engine)}
 		}
 		return nil
@@ -58,7 +41,7 @@ func readDatabase(r *report, p place, v *value, service, image string) *state.Da
 		return nil
 	}
 	if v.get("engine") == nil {
-		if db.Engine = guessEngine(image); db.Engine == "" {
+		if db.Engine = dbimage.Engine(image); db.Engine == "" {
 			r.path(p.child("engine"), "missing", wantEngine)
 		}
 	}

@@ -40,7 +40,13 @@ func From(file string, text []byte, spec state.Spec, o Options) (File, error) {
 // Convert adds the keys that a site needs to a file written for docker compose.
 // The notes list every change of behavior, and what prevents a service from
 // scaling. Comments and formatting outside the changed keys are preserved.
+//
+// The files in src.Options.Overrides, whose paths must be absolute, become part of the result.
 func Convert(ctx context.Context, src Source, o Options) (File, error) {
+	src, err := withOverrides(ctx, src)
+	if err != nil {
+		return File{}, err
+	}
 	return convert(src, o, func(text []byte) error {
 		_, err := compose.Parse(ctx, src.File, text, src.Options)
 		return err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/supervisor/compose/internal/dbimage"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -33,7 +34,7 @@ func (c *conversion) remark(s service) {
 			c.notef("%s mounts the host directory %s: if that is source code for development, remove the mount", s.Name, m.Source)
 		}
 	}
-	if s.Database != nil && s.Backup == nil {
+	if (c.declareDatabase(s) || s.Database != nil) && s.Backup == nil {
 		c.notef("%s is a database without backups: add x-backup", s.Name)
 	}
 	if c.done[s.Name] || s.Ingress != nil {
@@ -49,6 +50,20 @@ func (c *conversion) remark(s service) {
 	default:
 		c.notef("%s is open to the network on port %s: remove its ports if only other services use it", s.Name, open[0].Published)
 	}
+}
+
+// declareDatabase sets x-database for a database whose image is built, and reports whether it did. Only the
+// Dockerfile shows what such an image is.
+func (c *conversion) declareDatabase(s service) bool {
+	engine := dbimage.Engine(s.built.from)
+	// A job or a backup script may be built on a database's image for its client.
+	isServer := len(s.Container.Mounts) > 0 && !s.Once() && !workerWords.MatchString(s.Name)
+	if engine == "" || !isServer || s.Database != nil || c.get("services", s.Name, "x-database") != nil {
+		return false
+	}
+	c.set(with(mapping(), "engine", scalar(engine)), "services", s.Name, "x-database")
+	c.notef("%s is built from %s, so it is checked and stopped as a database: if it runs no server, set x-database to false", s.Name, s.built.from)
+	return true
 }
 
 var sourcePath = regexp.MustCompile(`/(app|src|code|html)/?$`)

@@ -31,6 +31,7 @@ Run "supervisord up" to start the result.`
 type newFlags struct {
 	draft.Options
 	from, output string
+	overrides    []string
 }
 
 // drafted is the output of the new command.
@@ -48,10 +49,14 @@ func NewCompose(e cli.Env) *cobra.Command {
 		Short: "Write a starter compose file (no daemon required)",
 		Long:  newHelp,
 		Example: `  supervisord new --image acme/backend:1.4 --port 3000 --host api.example.com
-  supervisord new --from docker-compose.yml --host www.example.com`,
+  supervisord new --from docker-compose.yml --host www.example.com
+  supervisord new --from compose.yml --override compose.production.yml`,
 		Args: cli.Want(),
 	}
-	c.Flags().StringVar(&f.from, "from", "", "existing compose file to start from")
+	c.Flags().StringVar(&f.from, "from", "", "existing compose file to start from; further files are overrides")
+	c.Flags().StringArrayVar(&f.overrides, "override", nil, "compose `FILE` to merge over the one in --from; can be repeated")
+	from := c.Flags().Lookup("from")
+	from.Value = &cli.FirstFile{Value: from.Value, Overrides: c.Flags().Lookup("override").Value}
 	c.Flags().StringVar(&f.Image, "image", "", "image of the service")
 	c.Flags().IntVar(&f.Port, "port", 0, "container port that receives requests")
 	c.Flags().StringVar(&f.Host, "host", "", "hostname of the site (default: any hostname)")
@@ -90,6 +95,9 @@ func (f *newFlags) draft(ctx context.Context, e cli.Env) (d draft.File, project 
 		return d, nil, cli.Usage(fmt.Errorf("--port %d: must be between 1 and 65535", f.Port))
 	}
 	if f.from == "" {
+		if len(f.overrides) > 0 {
+			return d, nil, cli.Usage(errors.New("--override requires --from"))
+		}
 		if f.Image == "" || f.Port == 0 {
 			return d, nil, cli.Usage(errors.New("specify --image and --port, or --from with a docker compose file"))
 		}
@@ -111,13 +119,13 @@ func (f *newFlags) fromFile(ctx context.Context, e cli.Env) (d draft.File, err e
 		return d, cli.Usage(err)
 	}
 	src := draft.Source{File: f.from, Text: text}
-	if src.Options, err = optionsFor(e, f.from); err != nil {
+	if src.Options, err = optionsFor(e, f.from, f.overrides...); err != nil {
 		return d, err
 	}
 	src.Dir = src.Options.Dir
 	if src.Project, err = compose.Parse(ctx, f.from, text, src.Options); err != nil {
 		// The env files may already have moved next to the output file.
-		if src.Options, err = optionsFor(e, f.output); err != nil {
+		if src.Options, err = optionsFor(e, f.output, f.overrides...); err != nil {
 			return d, err
 		}
 		if src.Project, err = parseDraft(ctx, e, f.from, text, src.Options); err != nil {
@@ -131,9 +139,16 @@ func (f *newFlags) fromFile(ctx context.Context, e cli.Env) (d draft.File, err e
 }
 
 // optionsFor returns the options that resolve paths relative to a file.
-func optionsFor(e cli.Env, file string) (compose.Options, error) {
-	dir, err := filepath.Abs(filepath.Dir(file))
-	return compose.Options{Environ: e.Environ, Dir: dir, FS: os.DirFS("/")}, err
+func optionsFor(e cli.Env, file string, overrides ...string) (opts compose.Options, err error) {
+	opts = compose.Options{Environ: e.Environ, FS: os.DirFS("/")}
+	for _, name := range overrides {
+		if name, err = filepath.Abs(name); err != nil {
+			return opts, err
+		}
+		opts.Overrides = append(opts.Overrides, name)
+	}
+	opts.Dir, err = filepath.Abs(filepath.Dir(file))
+	return opts, err
 }
 
 // parseDraft validates text like the validate command.

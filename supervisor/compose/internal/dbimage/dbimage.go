@@ -1,0 +1,22 @@
+// Package dbimage recognizes the images of databases.
+package dbimage
+
+import "strings"
+
+// Engine infers the database engine from the last part of an image name:
+// "docker.io/library/postgres:16" is postgres. It returns "" for unknown
+// images.
+func Engine(image string) string {
+	name, _, _ := strings.Cut(image, "@")
+	name = name[strings.LastIndex(name, "/")+1:]
+	name, _, _ = strings.Cut(name, ":")
+	switch name {
+	case "postgres", "postgresql", "postgis", "pgvector", "timescaledb", "timescaledb-ha":
+		return "postgres"
+	case "mysql", "mysql-server", "mariadb", "percona", "percona-server":
+		return "mysql"
+	case "redis", "redis-stack-server", "valkey":
+		return "redis"
+	}
+	return ""
+}
