@@ -68,7 +68,7 @@ func TestLogsReportStreamError(t *testing.T) {
 		if err := wait.Receive(t, "the stream ends", done); err != nil {
 			t.Error(err)
 		}
-		if want := "supervisord | the log stream of postgres-1 ended: the engine is gone\n"; out.String() != want {
+		if want := "supervisord | the log of postgres-1 is incomplete: the engine is gone\n"; out.String() != want {
 			t.Errorf("%q: got %q, want %q", query, out.String(), want)
 		}
 	}
@@ -79,7 +79,7 @@ func TestNginxLogsReportErrorOncePerHost(t *testing.T) {
 	b := apitest.Example()
 	b.FailLogs(errors.New("connection refused"))
 	w := ask(handler(b), http.MethodGet, "/v1/logs?nginx=true", "")
-	if strings.Count(w.Body.String(), "supervisord | the log stream of alpha ended: connection refused\n") != 1 {
+	if strings.Count(w.Body.String(), "supervisord | the log of alpha is incomplete: connection refused\n") != 1 {
 		t.Errorf("got %s", w.Body)
 	}
 }

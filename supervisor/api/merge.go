@@ -172,7 +172,7 @@ func (s *server) readLog(ctx context.Context, p part, q logRequest, send func(lo
 	}
 	if err != nil && !past && ctx.Err() == nil {
 		// An error from send means that the caller has disconnected.
-		_ = send(logLine{notice: true, at: last, text: fmt.Sprintf("the log stream of %s ended: %v", p.name, err)})
+		_ = send(logLine{notice: true, at: last, text: fmt.Sprintf("the log of %s is incomplete: %v", p.name, err)})
 	}
 }
 

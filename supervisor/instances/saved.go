@@ -176,20 +176,36 @@ func (s *SavedLogs) write(ctx context.Context, prefix string, q exchange.LogQuer
 		return err
 	}
 	var text strings.Builder
-	var unreadable error
+	var incomplete error
 	for _, f := range files {
 		content, err := os.ReadFile(filepath.Join(s.Dir, f.Name()))
 		if err == nil {
 			content, err = aead.Open(nil, nil, content, []byte(originalName(f.Name())))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			unreadable = fmt.Errorf("read the saved log %s: %w", f.Name(), err)
+			incomplete = fmt.Errorf("read the saved log %s: %w", f.Name(), err)
 		} else if len(content) > 0 {
 			text.Write(bytes.TrimSuffix(content, []byte("\n")))
 			text.WriteByte('\n')
+			incomplete = cmp.Or(incomplete, droppedLines(content, q))
 		}
 	}
-	return errors.Join(writeSelected(text.String(), q, out), unreadable)
+	return errors.Join(writeSelected(text.String(), q, out), incomplete)
+}
+
+// droppedLines returns an error if a saved log has reached its limits, and starts later than q.
+func droppedLines(content []byte, q exchange.LogQuery) error {
+	// Docker splits longer lines.
+	const longestLine = 17 << 10
+	lines := bytes.Count(content, []byte("\n"))
+	isFull := lines >= maxSavedLines || len(content) > maxSavedBytes-longestLine
+	stamp, _, _ := bytes.Cut(content, []byte(" "))
+	first, err := time.Parse(time.RFC3339Nano, string(stamp))
+	if !isFull || err != nil || first.Before(q.Since) || (q.Tail > 0 && q.Tail <= lines) {
+		return nil
+	}
+	return fmt.Errorf("the lines before %s were dropped with the container, because only the last %d lines or %s are saved",
+		first.UTC().Format(time.RFC3339), maxSavedLines, diskspace.Format(maxSavedBytes))
 }
 
 func (s *SavedLogs) cipher(ctx context.Context) (cipher.AEAD, error) {

@@ -90,3 +90,26 @@ func TestRemoveProjectDeletesOnlyItsLogs(t *testing.T) {
 		t.Errorf("the logs %v remain: %v", left, err)
 	}
 }
+
+func TestSavedLogReportsDroppedLines(t *testing.T) {
+	start := time.Date(2026, 3, 1, 11, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		lines   int
+		query   exchange.LogQuery
+		dropped bool
+	}{
+		{maxSavedLines, exchange.LogQuery{Since: start.Add(-time.Hour)}, true},
+		{maxSavedLines, exchange.LogQuery{}, true},
+		{maxSavedLines, exchange.LogQuery{Since: start.Add(time.Minute)}, false},
+		{maxSavedLines, exchange.LogQuery{Tail: 100}, false},
+		{100, exchange.LogQuery{Since: start.Add(-time.Hour)}, false},
+	} {
+		logs := savedIn(t.TempDir(), strings.Repeat("2026-03-01T11:00:00Z line\n", c.lines))
+		c.query.Stopped = "web-1"
+		var out strings.Builder
+		err := errors.Join(logs.SaveStopped(t.Context(), "web-1", "last"), logs.write(t.Context(), "", c.query, &out))
+		if strings.Contains(fmt.Sprint(err), "before 2026-03-01T11:00:00Z were dropped") != c.dropped || !strings.HasSuffix(out.String(), "last\n") {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}

@@ -226,7 +226,7 @@ func TestAlertsForHostOutagesAreSentOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.a.awaitRaised([]string{"host_lost host b"})
-	if out, _ := p.a.command("", "logs", "nginx"); !strings.Contains(out, "/of-a") || !strings.Contains(out, "the log stream of b") {
+	if out, _ := p.a.command("", "logs", "nginx"); !strings.Contains(out, "/of-a") || !strings.Contains(out, "the log of b is incomplete") {
 		t.Errorf("without the other host, the log of nginx is:\n%s", out)
 	}
 	if err := p.b.Start(p.b.ctx); err != nil {
