@@ -19,7 +19,7 @@ const firstOrderWait = time.Minute
 
 // ReportCertificates waits for the first orders of a spec's hostnames, and warns of each that has no valid certificate.
 func (w *Watch) ReportCertificates(ctx context.Context, client *api.Client, spec state.Spec) error {
-	if !hasTLS(spec) {
+	if len(slices.Collect(spec.SecureHosts())) == 0 {
 		return nil
 	}
 	for end := time.Now().Add(firstOrderWait); ; {
@@ -37,19 +37,10 @@ func (w *Watch) ReportCertificates(ctx context.Context, client *api.Client, spec
 			}
 			return nil
 		}
-		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
+		if err := ctxtime.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
-}
-
-func hasTLS(spec state.Spec) bool {
-	for _, s := range spec.Services {
-		if s.Ingress != nil && s.Ingress.TLS != "" {
-			return true
-		}
-	}
-	return false
 }
 
 // hasService reports whether a spec has a service, whose name may start with its project.

@@ -9,7 +9,7 @@ import (
 )
 
 func TestReportCertificates(t *testing.T) {
-	spec := state.Spec{Services: map[string]state.Service{"web": {Name: "web", Ingress: &lbconfig.Ingress{TLS: lbconfig.TLSAuto}}}}
+	spec := state.Spec{Services: map[string]state.Service{"web": {Name: "web", Ingress: &lbconfig.Ingress{Hosts: []string{"shop.test"}, TLS: lbconfig.TLSAuto}}}}
 	certs := func(fields string) string {
 		return `{"certs": [{"name": "a.test", "service": "web", "tls": "auto", ` + fields + `}]}`
 	}

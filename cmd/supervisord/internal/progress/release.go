@@ -28,7 +28,14 @@ func (w *Watch) Release(ctx context.Context, client *api.Client, begun api.Deplo
 			return w.unfinished(fmt.Sprintf("revision %d", begun.Release.Revision), err, "supervisord revisions")
 		}
 		if r.State == state.ReleaseFailed {
-			return errors.Join(p.failed(ctx, r), w.result(r))
+			err := p.failed(ctx, r)
+			p.printFailedRequests(ctx, r)
+			return errors.Join(err, w.result(r))
+		}
+		if r.State == state.ReleaseHealthy {
+			if err := p.awaitOldInstances(ctx, begun.Release); err != nil {
+				return err
+			}
 		}
 		if err := w.result(r); err != nil {
 			return err
