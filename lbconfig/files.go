@@ -13,6 +13,9 @@ type Files struct {
 	Path string `json:"path"`
 	// Dir is an absolute path that nginx can read on every host.
 	Dir string `json:"dir"`
+	// ImageDir is an absolute path in the service's image. Each host then sets Dir to its copy of that directory.
+	// While Dir is empty, the entry has no effect.
+	ImageDir string `json:"image_dir,omitempty"`
 	// MaxAge is how long clients may cache a non-HTML file. If it is 0, they
 	// revalidate on every use, as they always do for HTML.
 	MaxAge time.Duration `json:"max_age,omitzero"`
@@ -46,8 +49,11 @@ func (i Ingress) validateFiles(p *problems) {
 			p.add(at+".path", "%q is listed twice", f.Path)
 		}
 		seen[key] = true
-		if !isPath(f.Dir) || f.Dir == "/" {
+		if (f.Dir != "" || f.ImageDir == "") && !isDirectory(f.Dir) {
 			p.add(at+".dir", notPath, f.Dir)
+		}
+		if f.ImageDir != "" && !isDirectory(f.ImageDir) {
+			p.add(at+".image_dir", notPath, f.ImageDir)
 		}
 		if f.Fallback != "" && (!staticForm.MatchString("/"+f.Fallback) || strings.HasPrefix(f.Fallback, "/") || hasDotSegment(f.Fallback)) {
 			p.add(at+".fallback", "%q is not a file path inside dir, such as index.html", f.Fallback)
@@ -56,7 +62,9 @@ func (i Ingress) validateFiles(p *problems) {
 	}
 }
 
-// Rooted is the same as Ingress.Rooted.
+func isDirectory(name string) bool { return isPath(name) && name != "/" }
+
+// Rooted is like Ingress.Rooted, but counts only the entries that have a directory.
 func (v ownView) Rooted() bool {
 	return slices.ContainsFunc(v.Files, func(f filesView) bool { return f.Path == "/" })
 }
@@ -71,6 +79,9 @@ type filesView struct {
 func viewsOfFiles(all []Files) []filesView {
 	var views []filesView
 	for n, f := range slices.SortedFunc(slices.Values(all), func(a, b Files) int { return cmp.Compare(a.Path, b.Path) }) {
+		if f.Dir == "" {
+			continue
+		}
 		v := filesView{Files: f, N: n, Modifier: "^~ "}
 		if f.Path == "/" {
 			v.Modifier = ""

@@ -225,7 +225,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 	}
 	rules := slices.SortedFunc(slices.Values(ingress.Static), func(a, b Static) int { return cmp.Compare(a.Path, b.Path) })
 	v.Static = rules
-	v.Locations = locations(rules, ingress.Rooted())
+	v.Locations = locations(rules, v.Rooted())
 	return v
 }
 

@@ -35,11 +35,12 @@ func mayImport() map[string][]string {
 			"internal/durable", "internal/ctxtime", "internal/helper/listener", "internal/helper/origin", "internal/helper/vip", "raftstore/pki",
 			"internal/helper/handover",
 		},
-		"supervisor/mirror":         {"internal/xattr"},
+		"supervisor/mirror":         {"internal/durable", "internal/xattr"},
 		"supervisor/compose/values": nil,
 		// The replicated state holds policies and sites as values.
 		"supervisor/state": {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
 		"supervisor/plan": {
+			"supervisor/internal/ingress/imagefiles",
 			"supervisor/internal/ingress/routestats",
 			"supervisor/plan/internal/pool", "supervisor/internal/containers/depends",
 			"supervisor/internal/containers/hooks", "supervisor/internal/ingress/allowance",
@@ -61,6 +62,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/wording": {"internal/suggest", "supervisor/state"},
 		"supervisor/problems": {
+			"supervisor/internal/ingress/imagefiles",
 			"internal/hostaddr", "supervisor/internal/about", "supervisor/internal/ingress/routestats", "supervisor/wording",
 			"internal/suggest", "supervisor/internal/ingress/domains", "supervisor/internal/maintenance/absence",
 			"internal/diskspace", "supervisor/internal/storage/footprint", "supervisor/plan",
@@ -68,11 +70,12 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/sample": {"autoscale", "lbconfig/accesslog", "lbconfig/logfile", "supervisor/exchange"},
 		"supervisor/compose": {
+			"supervisor/compose/internal/dbimage",
 			"internal/excerpt", "autoscale", "backup", "backup/sink", "internal/textfile", "lbconfig",
 			"supervisor/compose/values", "supervisor/plan", "supervisor/problems", "supervisor/state",
 		},
 		"supervisor/compose/watch": {"supervisor/compose", "supervisor/state"},
-		"supervisor/compose/draft": {"internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/plan", "supervisor/state"},
+		"supervisor/compose/draft": {"supervisor/compose/internal/dbimage", "internal/textfile", "supervisor/compose", "supervisor/compose/internal/proxyconf", "supervisor/plan", "supervisor/state"},
 
 		"supervisor/compose/internal/proxyconf": nil,
 		"supervisor/internal/storage/tempname":  nil,
@@ -96,6 +99,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/storage/volumes":   {"supervisor/internal/follow", "supervisor/state"},
 		"supervisor/internal/storage/dbversion": {"supervisor/state"},
 		"supervisor/specsync": {
+			"supervisor/internal/containers/undone",
 			"internal/durable", "supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state",
 		},
 		"supervisor/telemetry": {
@@ -140,6 +144,7 @@ func mayImport() map[string][]string {
 		"supervisor/images":                   {"supervisor/exchange", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/release": {
+			"supervisor/internal/containers/undone",
 			"supervisor/internal/containers/tags",
 			"backup/sink", "lbconfig", "supervisor/exchange",
 			"supervisor/internal/storage/dbversion", "supervisor/plan", "supervisor/state",
@@ -160,6 +165,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state",
 		},
 		"supervisor/engine": {
+			"supervisor/internal/ingress/imagefiles",
 			"internal/ctxtime", "internal/diskspace", "internal/helper/volumetool", "internal/imagestream", "internal/quote",
 			"internal/suggest", "supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper",
 			"supervisor/engine/progress", "supervisor/exchange", "supervisor/internal/follow", "supervisor/internal/redact",
@@ -296,8 +302,13 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/direct": {
 			"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state",
 		},
-		"supervisor/internal/ingress/avoid":    {"internal/route", "lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
-		"supervisor/internal/ingress/callback": nil,
+		"supervisor/internal/ingress/avoid":                {"internal/route", "lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
+		"supervisor/compose/internal/dbimage":              nil,
+		"supervisor/internal/containers/undone":            {"supervisor/state"},
+		"supervisor/internal/ingress/imagefiles":           {"supervisor/state", "lbconfig"},
+		"supervisor/internal/ingress/imagefiles/copier":    {"supervisor/tick", "supervisor/state", "supervisor/internal/ingress/imagefiles", "supervisor/internal/follow", "lbconfig", "internal/excerpt", "internal/ctxtime"},
+		"supervisor/internal/ingress/imagefiles/filestore": {"supervisor/internal/ingress/imagefiles", "internal/durable", "internal/diskspace"},
+		"supervisor/internal/ingress/callback":             nil,
 		"supervisor/internal/ingress/gauge": {
 			"autoscale", "lbconfig", "supervisor/internal/ingress/callback", "supervisor/peer", "supervisor/sample", "supervisor/state",
 		},
@@ -337,6 +348,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
+			"supervisor/internal/ingress/imagefiles/copier",
 			"supervisor/internal/follow",
 			"supervisor/internal/containers/outdated",
 			"supervisor/internal/storage/diskmark",
@@ -356,6 +368,10 @@ func mayImport() map[string][]string {
 		"internal/portfilter":                   {"internal/durable"},
 		"supervisor/internal/ingress/portguard": {"internal/portfilter", "supervisor/agent", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/daemon": {
+			"supervisor/internal/ingress/imagefiles/filestore",
+			"supervisor/internal/ingress/imagefiles/copier",
+			"supervisor/internal/ingress/imagefiles",
+			"internal/diskspace",
 			"internal/portfilter", "supervisor/internal/ingress/portguard", "supervisor/plan",
 			"backup", "backup/dump", "internal/helper/origin", "lbconfig/nginx", "raftstore", "raftstore/pki", "raftstore/wire",
 			"supervisor/agent", "supervisor/api", "supervisor/balance", "supervisor/certs", "supervisor/compose",

@@ -1,4 +1,4 @@
-package mirror
+package durable
 
 import (
 	"os"
@@ -6,5 +6,5 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncFileSystem writes the file system that holds f to disk.
-func syncFileSystem(f *os.File) error { return unix.Syncfs(int(f.Fd())) }
+// SyncFileSystem writes the file system that holds f to disk.
+func SyncFileSystem(f *os.File) error { return unix.Syncfs(int(f.Fd())) }

@@ -110,6 +110,8 @@ type Options struct {
 	Dial func(ctx context.Context, address string) error
 	// Detours routes around failing instances if nginx cannot. It may be nil.
 	Detours Detours
+	// ImageFiles supplies the files that nginx serves from images. It may be nil if no site has any.
+	ImageFiles ImageFiles
 	// Certify supplies the certificates. It may be nil if no site uses TLS.
 	Certify Certifier
 	// Listen and Status are as in lbconfig.Config. Listen is the default if the

@@ -47,9 +47,12 @@ const recheck = 30 * time.Second
 
 func (r *router) run(ctx context.Context) error {
 	var checked time.Time
-	var detoured <-chan struct{}
+	var detoured, copied <-chan struct{}
 	if r.Detours != nil {
 		detoured = r.Detours.Changed()
+	}
+	if r.ImageFiles != nil {
+		copied = r.ImageFiles.Changed()
 	}
 	for {
 		c, changed := r.Replica.Current()
@@ -79,6 +82,7 @@ func (r *router) run(ctx context.Context) error {
 		case <-changed:
 		case <-r.reach.changed:
 		case <-detoured:
+		case <-copied:
 		case <-t.C:
 		}
 		t.Stop()
@@ -120,6 +124,7 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		sites.Sites = append(sites.Sites, site)
 	}
 	sites.Wake = r.Pages
+	sites, files := r.withImageFiles(c, sites)
 	cfg := r.certified(ctx, c, r.reach.reachable(sites))
 	if r.Detours != nil {
 		cfg = r.Detours.Adjust(cfg)
@@ -147,22 +152,23 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		r.known = true
 		r.rejected = redact.Rejections(c, out.Rejected)
 	}
-	err = r.confirm(ctx, c)
+	err = r.confirm(ctx, c, files)
 	return r.leavers.wait(wait), err
 }
 
 // confirm records that nginx serves the state's sites, if that is awaited.
-func (r *router) confirm(ctx context.Context, c state.Cluster) error {
+func (r *router) confirm(ctx context.Context, c state.Cluster, files map[string]state.FilesStatus) error {
 	h, ok := c.Hosts.Get(r.Host)
 	if !ok {
 		return nil
 	}
 	index := r.leavers.confirmable(c.Index)
 	due := h.Routes < index && awaited(c, h)
-	if !due && maps.Equal(h.RejectedSites, r.rejected) && h.NginxError == "" {
+	recorded := maps.Equal(h.RejectedSites, r.rejected) && maps.Equal(h.Files, files) && h.NginxError == ""
+	if !due && recorded {
 		return nil
 	}
-	return r.report(ctx, state.ConfirmRoutes{Host: r.Host, Index: index, Rejected: r.rejected})
+	return r.report(ctx, state.ConfirmRoutes{Host: r.Host, Index: index, Rejected: r.rejected, Files: files})
 }
 
 // onlyAddsServers reports whether now differs from was only by additional servers

@@ -59,6 +59,8 @@ func grantFor(path string) string {
 	if strings.HasPrefix(path, logOptions) {
 		return "logging.options"
 	}
+	// Only the entries with a dir need a grant.
+	path = strings.Replace(path, ".x-ingress.files.dir", ".x-ingress.files", 1)
 	return strings.ReplaceAll(strings.TrimPrefix(path, "services."+anyName+"."), "."+anyName, "")
 }
 

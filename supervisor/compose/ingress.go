@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"path"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -263,10 +264,12 @@ type ownFiles struct {
 	dir   string
 	// volumes holds the compose file's volumes, or nil if they are unknown.
 	volumes types.Volumes
+	// dropsDirs is set for a declared preview, which ignores dir unless that is granted.
+	dropsDirs bool
 }
 
 func ownFilesOf(b *builder) ownFiles {
-	own := ownFiles{files: b.files, dir: b.dir}
+	own := ownFiles{files: b.files, dir: b.dir, dropsDirs: b.side.Declared != nil}
 	if b.project != nil {
 		own.volumes = b.project.Volumes
 	}
@@ -313,23 +316,47 @@ func (o ownFiles) pages(at *map[int]lbconfig.Text) shape {
 
 func (o ownFiles) directories(at *[]lbconfig.Files) shape {
 	return each(func(r *report, p place, v *value) {
+		if o.dropsDirs && v.get("dir") == nil && v.get("image_dir") == nil {
+			return
+		}
 		var f lbconfig.Files
 		rules{closed: true, known: map[string]shape{
 			"path":     into(&f.Path, readText),
 			"dir":      into(&f.Dir, o.directory),
 			"max_age":  into(&f.MaxAge, readDuration),
 			"fallback": into(&f.Fallback, readText),
+
+			"image_dir": into(&f.ImageDir, readImageDir),
 		}}.check(r, p, v)
-		for _, name := range []string{"path", "dir"} {
-			if v.kind == mapKind && v.get(name) == nil {
-				r.path(p.child(name), "missing", "both path and dir")
-			}
+		if v.kind == mapKind {
+			checkFilesEntry(r, p, v)
 		}
 		if !r.isBad(p) && f.Dir != "" && !strings.HasPrefix(f.Dir, engineVolumes) && o.files.stat(f.Dir) != nil {
 			r.warn(p.child("dir"), quotePath(f.Dir)+" does not exist yet, so its paths return 404")
 		}
 		*at = append(*at, f)
 	})
+}
+
+func checkFilesEntry(r *report, p place, v *value) {
+	const want = "path, and either dir or image_dir"
+	if v.get("path") == nil {
+		r.path(p.child("path"), "missing", want)
+	}
+	switch dir, inImage := v.get("dir"), v.get("image_dir"); {
+	case dir == nil && inImage == nil:
+		r.path(p.child("dir"), "missing", want)
+	case dir != nil && inImage != nil:
+		r.at(p.child("image_dir"), inImage, "cannot be combined with dir", want)
+	}
+}
+
+func readImageDir(r *report, p place, v *value) string {
+	dir := readText(r, p, v)
+	if !r.isBad(p) && !path.IsAbs(dir) {
+		r.at(p, v, quote(dir)+" is not an absolute path", "a directory in the service's image, such as /app/dist")
+	}
+	return path.Clean(dir)
 }
 
 // directory resolves a path or a volume name to a directory.
@@ -348,7 +375,8 @@ func (o ownFiles) directory(r *report, p place, v *value) string {
 	case (volume.Driver != "" && volume.Driver != "local") || len(volume.DriverOpts) > 0:
 		r.at(p, v, "volume "+quote(v.text)+" is mounted only while a container uses it", "the directory that it is mounted from")
 	default:
-		r.warn(p, "nginx cannot access the engine's directory: run setfacl -m u:www-data:x /var/lib/docker on every host")
+		r.warn(p, "nginx cannot access the engine's directory: run setfacl -m u:www-data:x /var/lib/docker on every host, "+
+			"or use image_dir if the files are in the image")
 	}
 	return engineVolumes + volume.Name + "/_data"
 }

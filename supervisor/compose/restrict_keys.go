@@ -91,13 +91,14 @@ func restrictedExtensionKeys() map[string]string {
 		"x-autoscale.schedule":  "at max min timezone",
 		"x-autoscale.unpark":    "exec http signal",
 
-		"x-ingress": `allow balance basic_auth buffer_responses canonical_host cors domains drain error_pages fastcgi health
+		"x-ingress": `allow balance basic_auth buffer_responses canonical_host cors domains drain error_pages fastcgi files health
 			hosts hsts idle_ignore internal maintenance max_body max_response_headers paths port protocol rate_limit request_headers
 			response_headers retry slow_start static sticky strip_prefix timeouts tls zone_limit`,
 		"x-ingress.cors":        "credentials headers max_age methods origins",
 		"x-ingress.domains":     "check path",
 		"x-ingress.error_pages": "502 503 504",
 		"x-ingress.fastcgi":     "index root scripts",
+		"x-ingress.files":       "fallback image_dir max_age path",
 		"x-ingress.health":      "body every fall headers host ignore_errors method path port rise service status timeout type",
 		"x-ingress.hsts":        "include_subdomains max_age preload",
 		"x-ingress.idle_ignore": "paths user_agents",

@@ -2,6 +2,8 @@ package health
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -35,6 +37,22 @@ func (p *Reporter) earlyHints() (all []check) {
 		all = append(all, check{"early_hints:" + service, func(context.Context) (string, string) {
 			return exchange.Degraded, "nginx takes 103 Early Hints for the final response"
 		}})
+	}
+	return all
+}
+
+// limitsExceeded returns a check for each service whose requests have exceeded a limit. The checks pass, because
+// any client can send such a request.
+func (p *Reporter) limitsExceeded() (all []check) {
+	if p.LimitsExceeded == nil {
+		return nil
+	}
+	keys, err := p.LimitsExceeded(time.Now())
+	if err != nil {
+		return []check{{"limit_exceeded", func(context.Context) (string, string) { return exchange.Healthy, err.Error() }}}
+	}
+	for _, service := range slices.Sorted(maps.Keys(keys)) {
+		all = append(all, check{"limit_exceeded:" + service, func(context.Context) (string, string) { return exchange.Healthy, keys[service] }})
 	}
 	return all
 }

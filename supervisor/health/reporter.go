@@ -71,6 +71,8 @@ type Options struct {
 	Unfiltered func() error
 	// EarlyHints returns the services whose status 103 nginx cannot pass on. It may be nil.
 	EarlyHints func(now time.Time) ([]string, error)
+	// LimitsExceeded maps services to the key of a limit that their requests have recently exceeded. It may be nil.
+	LimitsExceeded func(now time.Time) (map[string]string, error)
 	// DropsLargePackets tests the network path to another daemon. It is nil if
 	// there are no other hosts.
 	DropsLargePackets func(ctx context.Context, address string) bool
@@ -175,6 +177,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	checks = append(checks, p.nginxLimits()...)
 	checks = append(checks, p.untrustedProxy()...)
 	checks = append(checks, p.earlyHints()...)
+	checks = append(checks, p.limitsExceeded()...)
 	checks = append(checks, p.domains()...)
 	checks = append(checks, p.portFilter()...)
 	if status, detail, ok := p.Certificates(); ok {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/internal/durable"
 )
 
 // Receive applies the output of Send to a directory and returns once the result
@@ -223,7 +225,7 @@ func (r *receiver) sync(mount string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	if err := syncFileSystem(d); err != nil {
+	if err := durable.SyncFileSystem(d); err != nil {
 		return fmt.Errorf("write %s to disk: %w", mount, err)
 	}
 	return nil

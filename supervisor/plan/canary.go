@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -14,6 +15,10 @@ func judgeCanary(d *draft) {
 		return
 	}
 	for _, name := range k.Services {
+		if why := imagefiles.Invalid(d.Cluster, k.Spec.Services[name]); why != "" {
+			d.do(state.EndCanary{Canary: k.ID, Failed: true, Why: why}, "failed")
+			return
+		}
 		v := judgeAvoidedCanary(d, k.Spec.Services[name], Judge(d.Trials[name]))
 		d.Verdicts[name] = v
 		if v.Worse && d.do(state.EndCanary{Canary: k.ID, Failed: true, Why: name + ": " + v.Why}, "worse") {
@@ -65,6 +70,10 @@ func (r *round) placeCanariesOf(k state.Canary, s state.Service) {
 		if i.Role == state.RoleCanary && i.Active() {
 			have = append(have, i)
 		}
+	}
+	if why := imagefiles.AwaitsCopies(r.Cluster, s); why != "" && len(have) == 0 {
+		r.Pending[s.Name] = "the canary is " + why
+		return
 	}
 	want := canariesFor(k.Share, scale.Desired)
 	s = r.withSidecars(s)

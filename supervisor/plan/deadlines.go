@@ -94,7 +94,7 @@ func (r *round) obstacle(services []string) string {
 		cause = name + ": " + cmp.Or(r.Pending[name], r.doubts[name], unobserved, whyUnfinished(r.Cluster, name))
 		latest = stage
 	}
-	return cmp.Or(cause, "waiting for every host's nginx to apply the release")
+	return cmp.Or(cause, awaitsPages(r.Cluster), "waiting for every host's nginx to apply the release")
 }
 
 // whyUnfinished describes the first instance that keeps a service from converging.

@@ -22,11 +22,11 @@ func (r *round) rollout() {
 		// A rollback continues despite failures.
 		s, ok := r.Cluster.Spec.Services[name]
 		if ok && !ro.Back && tooManyFailed(r.Cluster, s) {
-			rollBackOrPause(r.draft, s, ro.Last)
+			rollBackOrPause(r.draft, s, ro.Last+r.connectionShortage(s))
 			return
 		}
 	}
-	if !r.judgeRelease() && !r.judgeRoutes() && !r.inDoubt() {
+	if !judgeImageFiles(r.draft) && !r.judgeRelease() && !r.judgeRoutes() && !r.inDoubt() {
 		judgeSites(r.draft)
 	}
 }
@@ -43,6 +43,9 @@ func (r *round) finishRollout() {
 		if !h.IsLost() && h.Routes < ro.Routes {
 			return
 		}
+	}
+	if awaitsPages(r.Cluster) != "" {
+		return
 	}
 	cmd := state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(stateformat.Lifecycle)}
 	for _, name := range ro.Services {

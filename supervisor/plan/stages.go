@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -49,7 +50,7 @@ func (r *round) stageComplete(s state.Service) bool {
 	why := ""
 	switch r.stages[s.Name] {
 	case state.StageBackups:
-		why = awaitsBackups(r.Cluster, s)
+		why = cmp.Or(awaitsBackups(r.Cluster, s), awaitsImageFiles(r.Cluster, s))
 	case state.StageJobs:
 		why = r.awaitsJobs(s)
 	case state.StageDependencies:

@@ -28,6 +28,8 @@ const (
 	UntrustedProxy Key = "untrusted_proxy"
 	// EarlyHints means that a service sends the status 103, which this nginx cannot pass on over HTTP/2.
 	EarlyHints Key = "early_hints"
+	// LimitExceeded means that nginx has recently failed a request for its size or its duration.
+	LimitExceeded Key = "limit_exceeded"
 	// PathMTU means that the network to other hosts drops full-size packets.
 	PathMTU Key = "path_mtu"
 	// HostNeeded means that CPU usage is growing and the hosts will soon run
@@ -347,6 +349,12 @@ func failed(host string, c Check) Problem {
 		p.Subject = fmt.Sprintf("pages of %s on %s", name, host)
 		p.Summary = fmt.Sprintf("pages of %s do not load over HTTP/2 on %s: %s", name, host, c.Detail)
 		p.Hint = "turn off Early Hints in the application, or install nginx 1.29 or later"
+	case Key(kind) == LimitExceeded:
+		p.Key = LimitExceeded
+		p.Service = name
+		p.Subject = fmt.Sprintf("requests of %s on %s", name, host)
+		p.Summary = fmt.Sprintf("nginx on %s has recently failed requests to %s that exceeded %s", host, name, c.Detail)
+		p.Hint = "if they are legitimate, raise " + c.Detail + "; to list them, run supervisord logs nginx --service " + name + " --grep limit="
 	case p.Key == PortsUnfiltered:
 		p.Summary = fmt.Sprintf("the internal ports of %s are not restricted to the cluster's hosts: %s", host, c.Detail)
 		p.Hint = "on " + host + ", run supervisord install, and check that the kernel supports nftables"

@@ -45,6 +45,8 @@ const (
 	MetricUnknown Key = "metric_unknown"
 	// SiteRejected means that nginx rejects the service's configuration.
 	SiteRejected Key = "site_rejected"
+	// FilesMissing means that a host cannot copy the files that nginx serves from the service's image.
+	FilesMissing Key = "files_missing"
 	// JobFailed means that a job's last run failed and will not be retried
 	// automatically.
 	JobFailed Key = "job_failed"
@@ -397,9 +399,14 @@ func (v View) anyReady(name string) bool {
 	return false
 }
 
-// site returns a single problem for all hosts whose nginx rejects the service's
-// site.
+// site returns the problems of a service's configuration in nginx.
 func (v View) site(name string) []Problem {
+	return append(v.rejectedSite(name), missingFiles(v, name)...)
+}
+
+// rejectedSite returns a single problem for all hosts whose nginx rejects the service's
+// site.
+func (v View) rejectedSite(name string) []Problem {
 	var hosts []string
 	reason := ""
 	for h := range v.Cluster.Hosts.Values() {

@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -74,6 +75,9 @@ type Releases struct {
 	ImageEnvironment func(ctx context.Context, image string) []string
 	// ImageVolumes returns the paths that an image declares as volumes. It may be nil.
 	ImageVolumes func(ctx context.Context, image string) ([]string, error)
+	// ReadImageDirectory calls read with a tar archive of a directory in an image. The error wraps fs.ErrNotExist
+	// if this host lacks the image, or the image lacks the directory. It may be nil.
+	ReadImageDirectory func(ctx context.Context, image, dir string, read func(io.Reader) error) error
 	// Peers is nil in a single-host cluster.
 	Peers Peers
 	// Ping checks that the daemon at an address responds. It may be nil.

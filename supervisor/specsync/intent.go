@@ -1,13 +1,13 @@
 package specsync
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/containers/undone"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -79,12 +79,12 @@ func isRemainder(text, rest string) bool {
 func (s *Sync) warnOfUndoneDeploys(ctx context.Context, c state.Cluster, edited state.Spec, revision uint64) error {
 	var notes []state.Command
 	for _, service := range slices.Sorted(maps.Keys(edited.Services)) {
-		image := imageOf(edited, service)
-		deploy, undone := undoneDeploy(c, service, image)
-		if !undone {
+		image := undone.ImageOf(edited, service)
+		deploy, reverted := undone.Deploy(c, service, image, isEdit)
+		if !reverted || isEdit(deploy) {
 			continue
 		}
-		deployed := imageOf(c.Spec, service)
+		deployed := undone.ImageOf(c.Spec, service)
 		s.log.WarnContext(ctx, "the edit undoes a deploy", "service", service, "image", image, "deployed", deployed, "revision", deploy.Revision)
 		// The severity is explicit because hosts that do not know the kind must record the same event.
 		notes = append(notes, state.Note{Event: state.Event{
@@ -98,35 +98,4 @@ func (s *Sync) warnOfUndoneDeploys(ctx context.Context, c state.Cluster, edited 
 	return s.cluster.Propose(ctx, notes...)
 }
 
-// undoneDeploy returns the deploy that set a service's active image, if the given image preceded it. If
-// deploys have displaced all edits from the retained revisions, any other image may have preceded it.
-func undoneDeploy(c state.Cluster, service, image string) (deploy state.Release, undone bool) {
-	active := imageOf(c.Spec, service)
-	if active == "" || active == image {
-		return deploy, false
-	}
-	var earlier, anyEdit bool
-	for revision := c.Spec.Revision; revision > 0 && !undone; revision-- {
-		r, retained := c.Releases.Get(state.ReleaseKey(revision))
-		if !retained {
-			continue
-		}
-		anyEdit = anyEdit || isEdit(r)
-		earlier = earlier || imageOf(r.Spec, service) != active
-		if !earlier {
-			deploy = r
-		}
-		undone = imageOf(r.Spec, service) == image
-	}
-	forgotten := earlier && !anyEdit && uint64(c.Releases.Len()) < c.Spec.Revision
-	isDeploy := deploy.Revision != 0 && deploy.Back == 0 && !isEdit(deploy)
-	return deploy, isDeploy && (undone || forgotten)
-}
-
 func isEdit(r state.Release) bool { return strings.HasPrefix(r.By, editAuthor) }
-
-// imageOf returns a service's image as the file names it, or "" if there is no such service.
-func imageOf(spec state.Spec, service string) string {
-	k := spec.Services[service].Container
-	return cmp.Or(k.Named, k.Image)
-}

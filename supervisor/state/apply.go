@@ -404,6 +404,7 @@ func (cmd ConfirmRoutes) apply(ch *change) error {
 		}
 	}
 	h.RejectedSites = maps.Clone(cmd.Rejected)
+	h.Files = maps.Clone(cmd.Files)
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
 	return nil
 }

@@ -205,6 +205,8 @@ type ConfirmRoutes struct {
 	Index    uint64            `json:"index"`
 	Rejected map[string]string `json:"rejected,omitempty"`
 	Error    string            `json:"error,omitempty"`
+	// Files replaces Host.Files, unless Error is set. It requires stateformat.ImageFiles.
+	Files map[string]FilesStatus `json:"files,omitempty"`
 }
 
 // Note records an event and changes nothing else.

@@ -151,6 +151,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case slices.ContainsFunc(services, Service.servesImageFiles):
+		return stateformat.ImageFiles
 	case slices.ContainsFunc(services, Service.IsInternal):
 		return stateformat.Calls
 	case len(s.Stays) > 0, slices.ContainsFunc(services, func(s Service) bool { return s.ExplicitDrain }):
@@ -191,6 +193,10 @@ func (s Spec) format() int {
 	return stateformat.Initial
 }
 
+func (s Service) servesImageFiles() bool {
+	return s.Ingress != nil && slices.ContainsFunc(s.Ingress.Files, func(f lbconfig.Files) bool { return f.ImageDir != "" })
+}
+
 func (s Service) needsOperationsFormat() bool {
 	newIngress := s.Ingress != nil && s.Ingress.IsNew()
 	scalesOnService := s.Autoscale != nil && s.Autoscale.OfService()
@@ -216,7 +222,7 @@ func (c Container) needsOperationsFormat() bool {
 
 func (cmd SetSpec) format() int {
 	if cmd.AcceptErrors {
-		return stateformat.Calls
+		return max(stateformat.Calls, cmd.Spec.format())
 	}
 	return cmd.Spec.format()
 }

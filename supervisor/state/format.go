@@ -12,7 +12,7 @@ import (
 // cannot apply a command that it does not support, so a command is proposed
 // only once every host in the cluster supports it. During a rolling upgrade,
 // new features wait for the last host.
-const Format = stateformat.Calls
+const Format = stateformat.ImageFiles
 
 // Formats that other modules can pass to Supports. This module uses the names in package stateformat.
 const (
@@ -54,7 +54,7 @@ var _ = []formatted{
 	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, DrainHost{}, Fail{}, FinishRollout{},
 	FinishTask{}, InProject{}, Park{}, Place{}, RaiseAlert{}, RegisterHost{}, ReportHealth{}, SetSpec{}, StartCanary{},
 	PruneNow{}, RollBack{}, FailCertOrder{}, WakeService{}, RequestMachine{}, DrainMachine{}, PrepareRollback{}, ReportRewind{},
-	ResumeRollout{},
+	ResumeRollout{}, ConfirmRoutes{},
 }
 
 // ErrOlderHosts is wrapped by the error for a command that cannot be proposed
@@ -98,6 +98,13 @@ func (cmd Fail) format() int {
 		return stateformat.Migrations
 	}
 	return operationsFormatIf(cmd.Stopped)
+}
+
+func (cmd ConfirmRoutes) format() int {
+	if len(cmd.Files) > 0 {
+		return stateformat.ImageFiles
+	}
+	return stateformat.Initial
 }
 
 func (cmd Place) format() int {

@@ -72,6 +72,18 @@ type Host struct {
 	Leftovers []Leftover `json:"leftovers,omitempty"`
 	// DiskMark is a counter that the host has stored on its disk. It requires stateformat.Avoidance.
 	DiskMark uint64 `json:"disk_mark,omitempty"`
+	// Files has the status of the host's copies of the directories that the active revisions and canaries serve
+	// from images, by ID. A copy is absent while it is being made. It requires stateformat.ImageFiles.
+	Files map[string]FilesStatus `json:"files,omitempty"`
+}
+
+// FilesStatus is the status of a host's copy of a directory in an image. The zero value means that the host has it.
+type FilesStatus struct {
+	// Front reports whether nginx serves the pages of this copy.
+	Front bool `json:"front,omitempty"`
+	// Error is the reason why the host lacks the copy. Invalid is set if the image is at fault, not the host.
+	Error   string `json:"error,omitempty"`
+	Invalid bool   `json:"invalid,omitempty"`
 }
 
 // IsLost reports whether the leader has declared the host lost.

@@ -18,7 +18,8 @@ type Stage string
 
 // The stages, in order.
 const (
-	// StageBackups waits for the backups that x-backup.before_deploy requires.
+	// StageBackups waits for the backups that x-backup.before_deploy requires, and for the hosts to copy the
+	// files that nginx serves from the images.
 	StageBackups Stage = "backups"
 	// StageJobs waits for migrations.
 	StageJobs Stage = "jobs"

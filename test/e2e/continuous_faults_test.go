@@ -197,7 +197,7 @@ func TestStalledBucketFillsNoDisk(t *testing.T) {
 	if err := a.Start(a.ctx); err != nil {
 		t.Fatal(err)
 	}
-	a.event(state.EventChainClosed, "more WAL was waiting than the buffer allows")
+	a.event(state.EventChainClosed, "more WAL was waiting than x-backup.continuous.buffer allows")
 	if kept := flood(); kept > 10 || spooled() > 15 {
 		t.Errorf("with the daemon, the server has %d segments and the spool %d", kept, spooled())
 	}

@@ -188,13 +188,20 @@ func (s *site) startDeploy(file string) *running {
 	return s.background(file, "deploy", "-f", "-")
 }
 
+func (r *running) hasEnded() bool {
+	select {
+	case <-r.exited:
+		return true
+	default:
+		return false
+	}
+}
+
 // waits checks that the command has not exited.
 func (r *running) waits() {
 	r.site.t.Helper()
-	select {
-	case <-r.exited:
+	if r.hasEnded() {
 		r.site.t.Fatalf("%v exited too early:\n%s", r.cmd.Args[1:], &r.output)
-	default:
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/balance"
@@ -19,6 +20,8 @@ import (
 	"github.com/supervisord/supervisord/supervisor/health"
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/filestore"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
@@ -132,6 +135,9 @@ func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *dir
 			Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS,
 			Challenges: s.listeners.Challenge, Pages: s.publicPage(),
 		},
+		ImageFiles: &copier.Options{
+			Disk: filestore.Store{Root: filepath.Join(o.Nginx.Dir, "files"), Measure: diskspace.Measure}, Read: s.engine.ReadImageDirectory,
+		},
 		Tasks: &tasks.Options{
 			Containers: databaseContainers{s.engine}, Data: s.data, Getenv: o.Getenv,
 			Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"),
@@ -178,7 +184,7 @@ func (s *Daemon) reporter(p *probe.Prober) *health.Reporter {
 		Host: s.options.Host, HasImage: engine.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, EarlyHints: s.balance.EarlyHints,
-		Raft: s.raft, Unfiltered: s.unfiltered,
+		LimitsExceeded: s.balance.LimitsExceeded, Raft: s.raft, Unfiltered: s.unfiltered,
 		Engine: s.engine.Ping, Machine: machine.Measure,
 		Address: func(instance string) (address, ip string, ok bool) { return agent.AddressesOf(s.node.Agent)(instance) },
 		Probe:   p.Check,

@@ -31,7 +31,10 @@ func (p prober) Probe(ctx context.Context, s state.Service, c agent.Container) (
 	if !ok {
 		return false, nil
 	}
-	if err = p.run(ctx, check, s, c); err != nil && s.Ingress != nil {
+	if err = p.run(ctx, check, s, c); errors.Is(err, probe.ErrTimeout) && s.Ingress != nil {
+		return true, fmt.Errorf("%w (x-ingress.health.timeout is %s)", err, cmp.Or(check.Timeout, probe.DefaultTimeout))
+	}
+	if err != nil && s.Ingress != nil {
 		// Without its sockets, the check's own error is all that is known.
 		if ports, unread := sample.Listening(c.PID); unread == nil {
 			err = withOtherPorts(err, s.Ingress.Port, ports)

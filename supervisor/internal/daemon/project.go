@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
 	"github.com/supervisord/supervisord/supervisor/internal/project"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/peer"
@@ -47,9 +49,21 @@ func (s *Daemon) newReleases() *release.Releases {
 	return &release.Releases{
 		File: s.file, Projects: s.project.host, Survey: s.survey, Unapplied: s.unapplied().Warnings,
 		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, PullThrough: s.pullThrough, Digest: names.Digest,
-		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes,
+		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes, ReadImageDirectory: s.readLocalImage,
 		SideProjects: func(p state.Project, restricted bool) release.Projects { return s.project.host.Side(p, restricted) },
 	}
+}
+
+// readLocalImage implements release.Releases.ReadImageDirectory. It fetches nothing, because a dry run uses it too.
+func (s *Daemon) readLocalImage(ctx context.Context, image, dir string, read func(io.Reader) error) error {
+	has, err := s.engine.Has(ctx, image)
+	if has {
+		err = s.engine.ReadImageDirectory(ctx, image, dir, read)
+	}
+	if (!has && err == nil) || errors.Is(err, imagefiles.ErrNoDirectory) {
+		return fs.ErrNotExist
+	}
+	return err
 }
 
 // projectSecret returns the key for the IDs of files and variables. It creates the cluster's

@@ -20,6 +20,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/gauge"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
@@ -77,6 +78,7 @@ type Node struct {
 	health     HostHealth
 	Waker      *wake.Waker
 	gauge      *gauge.Gauge
+	imageFiles *copier.Copier
 	requests   *longRequests
 	Notifier   *notify.Sender
 	history    *history.Recorder
@@ -144,6 +146,12 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o.Host, o.Cluster, o.Log, o.Peers, o.Logger = host, n.Cluster, p.Log, p.Peers, part("certs")
 		n.Certs = certs.NewCertifier(o)
 		n.Loops.Certs = n.Certs.Run
+	}
+	if p.ImageFiles != nil {
+		o := *p.ImageFiles
+		o.Cluster, o.Now, o.Log = n.Cluster, n.Cluster.Now, part("files")
+		n.imageFiles = copier.New(o)
+		n.Loops.ImageFiles = n.imageFiles.Run
 	}
 	if p.DiskMark != "" {
 		n.marker = diskmark.New(host, p.DiskMark, n.Cluster, part("storage"))
@@ -239,6 +247,9 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	}
 	if n.marker != nil {
 		o.Connected = n.marker.Connected
+	}
+	if n.imageFiles != nil {
+		o.ImageFiles = n.imageFiles
 	}
 	o.Work, _ = p.Sampler.(agent.WorkReader)
 	if p.LongRequests != nil {

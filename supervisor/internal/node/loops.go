@@ -35,6 +35,7 @@ func (l Loops) everyHost() []follow.Loop {
 		{Name: "compose file sync", Needs: follow.AnyState, Run: l.ComposeFile},
 
 		{Name: "tasks", Needs: follow.CaughtUp, Run: l.Tasks},
+		{Name: "files from images", Needs: follow.CaughtUp, Run: l.ImageFiles},
 		{Name: "WAL archiver", Needs: follow.CaughtUp, Run: l.Archiver},
 		{Name: "disk mark", Needs: follow.Current, Step: l.DiskMark},
 		{Name: "tunnels", Needs: follow.Current, Step: l.Tunnels},
@@ -115,6 +116,7 @@ type Loops struct {
 	DiskMark     follow.Step
 	ComposeFile  follow.Func
 	Tasks        follow.Func
+	ImageFiles   follow.Func
 	Archiver     follow.Func
 	Tunnels      follow.Step
 	Removal      follow.Step

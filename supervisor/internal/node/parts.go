@@ -22,6 +22,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
@@ -122,6 +123,8 @@ type Parts struct {
 	Connections func(address string) (int, error)
 	// HasFiles is as in agent.Options.
 	HasFiles func(ctx context.Context, container, dir string) (bool, error)
+	// ImageFiles needs only Disk and Read. If it is nil, nginx serves no files from images.
+	ImageFiles *copier.Options
 	// LacksWAL is as in agent.Options.
 	LacksWAL func(ctx context.Context, container string, known state.KnownWAL) (bool, time.Time, error)
 	// Routes returns samples of the responses that Access has read since the last call. It may be nil.

@@ -326,7 +326,7 @@ func (w *world) hasCause(c state.Cluster, spec state.Spec, began time.Time) bool
 		if !ok {
 			old = c.Spec.Services[name]
 		}
-		if flawOf(s) != "" || w.overloaded[name].After(began.Add(-2*time.Second)) || s.Container.Resources.CPULimit < old.Container.Resources.CPULimit {
+		if flawOf(s) != "" || namesMissingDir(s) || w.overloaded[name].After(began.Add(-2*time.Second)) || s.Container.Resources.CPULimit < old.Container.Resources.CPULimit {
 			return true
 		}
 	}

@@ -140,7 +140,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}
-	features = append(features, feature{attach: attachRehearsals}, feature{attach: attachDomains})
+	features = append(features, feature{attach: attachRehearsals}, feature{attach: attachDomains}, feature{attach: attachImageFiles})
 	for _, f := range features {
 		if f.attach != nil {
 			h := f.attach(w)

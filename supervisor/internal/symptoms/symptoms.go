@@ -5,6 +5,7 @@ package symptoms
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -153,12 +154,15 @@ func linkedServices(links []Link) (all []string) {
 }
 
 // failedChecks returns the components that are not healthy in the newest
-// report, each with the time it began failing.
+// report, each with the time it began failing, and the limits that requests have exceeded.
 func failedChecks(reports []exchange.HealthReport) (failed []problems.Check) {
 	if len(reports) == 0 {
 		return nil
 	}
 	for _, c := range reports[len(reports)-1].Components {
+		if strings.HasPrefix(c.Name, string(problems.LimitExceeded)+":") {
+			failed = append(failed, problems.Check{Name: c.Name, Severity: state.SeverityInfo, Detail: c.Detail})
+		}
 		if c.Status == exchange.Healthy {
 			continue
 		}

@@ -194,7 +194,7 @@ func printProblems(s console.Screen, a api.Status) {
 func printCauses(s console.Screen, a api.Status, gap string) {
 	for _, p := range a.Problems {
 		explained := slices.ContainsFunc(a.Problems, func(cause problems.Problem) bool { return cause.ID() == p.Cause })
-		quiet := p.Severity == state.SeverityInfo && p.Key != problems.InstancesPublic
+		quiet := p.Severity == state.SeverityInfo && p.Key != problems.InstancesPublic && p.Key != problems.LimitExceeded
 		if quiet || explained {
 			continue
 		}

@@ -54,6 +54,8 @@ func kinds() map[problems.Key]string {
 		problems.MemoryNotShared:     "a service scales on memory, but scaling out does not reduce its memory usage",
 		problems.Leak:                "an instance's memory grows over time regardless of load",
 		problems.Latency:             "95th percentile response time",
+		problems.FilesMissing:        "a host cannot copy the files that nginx serves from an image",
+		problems.LimitExceeded:       "nginx has recently failed a request for its size or its duration",
 		problems.SiteRejected:        "nginx rejects the configuration of a service",
 		problems.MetricUnknown:       "a service's custom scaling metric cannot be read",
 		problems.JobFailed:           "a job has failed",

@@ -110,7 +110,7 @@ func BrokenBy(c state.Cluster, h state.Chain, f admin.Status, limit int64) strin
 	case !exists:
 		return "its replication slot is gone"
 	case slot.Lost || slot.Retained > limit:
-		return "more WAL was waiting than the buffer allows"
+		return "more WAL was waiting than x-backup.continuous.buffer allows"
 	case !known:
 		return "the host of its receiver, " + h.Receiver + ", was removed"
 	}

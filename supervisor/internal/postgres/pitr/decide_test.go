@@ -165,7 +165,7 @@ func TestBrokenBy(t *testing.T) {
 		"earlier position":  func(_ *state.Chain, f *facts) { f.Position = 99 },
 		"slot is gone":      func(_ *state.Chain, f *facts) { f.Slots[0].Name = SlotName("other") },
 		"more WAL":          func(_ *state.Chain, f *facts) { f.Slots[0].Lost = true },
-		"the buffer":        func(_ *state.Chain, f *facts) { f.Slots[0].Retained = 1001 },
+		"continuous.buffer": func(_ *state.Chain, f *facts) { f.Slots[0].Retained = 1001 },
 		"was removed":       func(h *state.Chain, _ *facts) { h.Receiver = "removed" },
 	} {
 		h := state.Chain{ID: "c", Source: source, Receiver: "a", Copies: []state.ChainCopy{{Target: "/b", End: 100}}}

@@ -35,6 +35,9 @@ func main() {
 	if os.Getenv("PLAIN") != "" {
 		log.Fatal(servePlain(name))
 	}
+	if dir := os.Getenv("APPLICATION"); dir != "" {
+		log.Fatal(serveApplication(dir))
+	}
 	if os.Getenv("SHOP") != "" {
 		serveShop()
 		return

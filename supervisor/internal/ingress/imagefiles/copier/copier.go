@@ -1,0 +1,245 @@
+// Package copier gives one host the files that package imagefiles decides on.
+package copier
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/supervisor/internal/follow"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tick"
+)
+
+const (
+	// The bounds of the delay after a failed copy, which may have fetched gigabytes.
+	firstRetry, lastRetry = 2 * time.Second, 10 * time.Minute
+	// recheckInterval is the interval at which the disk is read again, and expired copies are removed.
+	recheckInterval = time.Minute
+	// maxError is the length of a reported error.
+	maxError = 500
+)
+
+// Disk holds the files. filestore.Store implements it.
+type Disk interface {
+	Prune(sites []string) error
+	Dir(site string) string
+	Layout(site string) (imagefiles.Layout, error)
+	Arrange(site string, was, is imagefiles.Layout) error
+	Put(site string, k imagefiles.Copy, base string, archive io.Reader) error
+}
+
+// Options holds a Copier's dependencies.
+type Options struct {
+	Cluster follow.Cluster
+	Now     func() time.Time
+	Disk    Disk
+	// Read fetches an image if necessary, and calls read with a tar archive of a directory's content. The error
+	// wraps imagefiles.ErrNoDirectory if the image has no such directory.
+	Read func(ctx context.Context, image, dir string, read func(io.Reader) error) error
+	Log  *slog.Logger
+}
+
+// Copier copies directories out of images, and arranges them for nginx.
+type Copier struct {
+	Options
+	changed chan struct{}
+
+	mu sync.Mutex
+	// statuses is nil before the first step. A step replaces the map and never changes it.
+	statuses map[string]state.FilesStatus
+
+	// The remaining fields belong to Run.
+	layouts  map[string]imagefiles.Layout
+	attempts map[string]*attempt
+	results  chan result
+	workers  sync.WaitGroup
+}
+
+// attempt is the progress of a copy that is not on the disk.
+type attempt struct {
+	// cancel is nil unless the copy is in progress.
+	cancel   context.CancelFunc
+	err      error
+	failures int
+	retryAt  time.Time
+}
+
+type result struct {
+	site string
+	copy imagefiles.Copy
+	err  error
+}
+
+// New returns a Copier. Call Run to start it.
+func New(o Options) *Copier {
+	return &Copier{
+		Options: o, changed: make(chan struct{}, 1),
+		layouts: map[string]imagefiles.Layout{}, attempts: map[string]*attempt{}, results: make(chan result),
+	}
+}
+
+// Run follows the state until ctx is canceled. A slow copy delays neither another copy nor a rollback.
+func (k *Copier) Run(ctx context.Context) error {
+	defer k.workers.Wait()
+	recheck := tick.Next(recheckInterval)
+	for sweep := true; ; {
+		c, changed := k.Cluster.Current()
+		sites := imagefiles.Sites(c, k.Now())
+		if sweep {
+			k.removeOthers(ctx, sites)
+		}
+		var retry <-chan time.Time
+		if at := k.step(ctx, sites); !at.IsZero() {
+			retry = time.After(time.Until(at))
+		}
+		sweep = false
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-retry:
+		case r := <-k.results:
+			k.finish(ctx, r)
+		case <-recheck:
+			recheck, sweep = tick.Next(recheckInterval), true
+			clear(k.layouts)
+		}
+	}
+}
+
+// step arranges every site and starts the missing copies. It returns the time of the next retry, or zero.
+func (k *Copier) step(ctx context.Context, sites []imagefiles.Site) (retryAt time.Time) {
+	statuses := map[string]state.FilesStatus{}
+	wanted := map[string]bool{}
+	for _, site := range sites {
+		layout, err := k.arrange(site)
+		if err != nil {
+			k.Log.WarnContext(ctx, "cannot arrange the files from an image", "site", site.Name, "err", err)
+		}
+		for _, missing := range site.Missing(layout) {
+			wanted[missing.ID] = true
+			k.start(ctx, site.Name, missing, layout.Front())
+		}
+		for _, required := range site.Required {
+			if status, known := k.statusOf(required.ID, layout, err); known {
+				statuses[required.ID] = status
+			}
+		}
+	}
+	for id, a := range k.attempts {
+		switch {
+		case !wanted[id] && a.cancel != nil:
+			a.cancel()
+		case !wanted[id]:
+			delete(k.attempts, id)
+		case a.cancel == nil && !imagefiles.IsInvalid(a.err) && (retryAt.IsZero() || a.retryAt.Before(retryAt)):
+			retryAt = a.retryAt
+		}
+	}
+	k.publish(statuses)
+	return retryAt
+}
+
+// arrange returns a site's layout after it has made the changes that are due.
+func (k *Copier) arrange(site imagefiles.Site) (imagefiles.Layout, error) {
+	was, known := k.layouts[site.Name]
+	if !known {
+		var err error
+		if was, err = k.Disk.Layout(site.Name); err != nil {
+			return was, err
+		}
+	}
+	delete(k.layouts, site.Name)
+	is := site.Arrange(was, k.Now())
+	if !is.Equal(was) {
+		if err := k.Disk.Arrange(site.Name, was, is); err != nil {
+			return was, err
+		}
+		k.signal()
+	}
+	k.layouts[site.Name] = is
+	return is, nil
+}
+
+// statusOf returns the status of a copy. It is unknown during the first attempt.
+func (k *Copier) statusOf(id string, l imagefiles.Layout, failure error) (_ state.FilesStatus, known bool) {
+	if a := k.attempts[id]; a != nil && failure == nil {
+		failure = a.err
+	}
+	if failure != nil {
+		return state.FilesStatus{Error: excerpt.Head(failure.Error(), maxError), Invalid: imagefiles.IsInvalid(failure)}, true
+	}
+	return state.FilesStatus{Front: l.Front() == id}, l.Has(id)
+}
+
+// start starts a copy, unless it is in progress or has failed lately.
+func (k *Copier) start(ctx context.Context, site string, missing imagefiles.Copy, base string) {
+	a := k.attempts[missing.ID]
+	if a == nil {
+		a = &attempt{}
+		k.attempts[missing.ID] = a
+	}
+	if a.cancel != nil || imagefiles.IsInvalid(a.err) || time.Now().Before(a.retryAt) {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, imagefiles.CopyTimeout)
+	a.cancel = cancel
+	k.workers.Go(func() {
+		defer cancel()
+		err := k.Read(limited, missing.Image, missing.Dir, func(archive io.Reader) error {
+			return k.Disk.Put(site, missing, base, archive)
+		})
+		select {
+		case k.results <- result{site, missing, err}:
+		case <-ctx.Done():
+		}
+	})
+}
+
+func (k *Copier) finish(ctx context.Context, r result) {
+	delete(k.layouts, r.site)
+	if r.err == nil || errors.Is(r.err, context.Canceled) {
+		delete(k.attempts, r.copy.ID)
+		return
+	}
+	k.Log.WarnContext(ctx, "cannot copy a directory from an image", "image", r.copy.Image, "dir", r.copy.Dir, "err", r.err)
+	a := k.attempts[r.copy.ID]
+	a.cancel, a.err = nil, r.err
+	a.failures++
+	a.retryAt = time.Now().Add(ctxtime.Backoff(a.failures, firstRetry, lastRetry))
+}
+
+// removeOthers deletes the files of the entries that no retained revision has.
+func (k *Copier) removeOthers(ctx context.Context, sites []imagefiles.Site) {
+	var names []string
+	for _, site := range sites {
+		names = append(names, site.Name)
+	}
+	if err := k.Disk.Prune(names); err != nil {
+		k.Log.WarnContext(ctx, "cannot remove the files of a former site", "err", err)
+	}
+}
+
+func (k *Copier) publish(statuses map[string]state.FilesStatus) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.statuses == nil || !maps.Equal(k.statuses, statuses) {
+		k.statuses = statuses
+		k.signal()
+	}
+}
+
+func (k *Copier) signal() {
+	select {
+	case k.changed <- struct{}{}:
+	default:
+	}
+}

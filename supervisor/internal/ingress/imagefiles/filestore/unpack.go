@@ -1,0 +1,177 @@
+package filestore
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/diskspace"
+	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
+)
+
+// The limits of one copy.
+const (
+	maxBytes   = 1 << 30
+	maxEntries = 100_000
+)
+
+// Put stores a copy from a tar archive of its directory. Files that the copy with the ID base also has take no
+// space. The error is an imagefiles.InvalidError if the archive is at fault.
+func (s Store) Put(site string, k imagefiles.Copy, base string, archive io.Reader) error {
+	return s.build(s.copyDir(site, k.ID), func(dir string) error {
+		u := unpacker{dir: dir, base: s.copyDir(site, base), modified: k.Released, measure: s.Measure}
+		if err := u.unpack(tar.NewReader(archive)); err != nil {
+			return err
+		}
+		if u.files == 0 {
+			return imagefiles.InvalidError("the directory has no files in the image; create them when the image is built")
+		}
+		if info, err := os.Stat(filepath.Join(dir, k.Fallback)); k.Fallback != "" && (err != nil || info.IsDir()) {
+			return imagefiles.InvalidError("the directory lacks the fallback " + k.Fallback)
+		}
+		return flush(dir)
+	})
+}
+
+// flush writes the files in a directory to the disk, which is quicker than one by one.
+func flush(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncFileSystem(f), f.Close())
+}
+
+// unpacker writes the regular files of an untrusted archive. It creates no symbolic link, so no local name
+// leads out of its directory.
+type unpacker struct {
+	dir, base string
+	// modified replaces the archive's times. nginx derives an ETag from the time and the size, and a
+	// reproducible build gives all versions of a page the same time.
+	modified time.Time
+	measure  func(path string) (diskspace.Usage, error)
+
+	budget diskspace.Budget
+	files  int
+}
+
+func (u *unpacker) unpack(archive *tar.Reader) error {
+	size := int64(0)
+	for range maxEntries {
+		h, err := archive.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read the image: %w", err)
+		}
+		name := path.Clean(h.Name)
+		if !filepath.IsLocal(name) || (h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeLink) || isHidden(name) {
+			continue
+		}
+		if h.Size > maxBytes-size {
+			return imagefiles.InvalidError("the files exceed the limit of " + diskspace.Format(maxBytes))
+		}
+		size += h.Size
+		if h.Typeflag == tar.TypeLink {
+			err = u.addLink(path.Clean(h.Linkname), name)
+		} else {
+			err = u.addFile(name, h.Size, archive)
+		}
+		if err != nil {
+			return fmt.Errorf("write %q: %w", name, err)
+		}
+	}
+	return imagefiles.InvalidError(fmt.Sprintf("the directory exceeds the limit of %d entries", maxEntries))
+}
+
+// isHidden reports whether nginx denies a name, such as .env. Those files stay off the host.
+func isHidden(name string) bool {
+	for part := range strings.SplitSeq(name, "/") {
+		if strings.HasPrefix(part, ".") && part != ".well-known" {
+			return true
+		}
+	}
+	return false
+}
+
+// addLink adds another name for a file, unless that file was skipped.
+func (u *unpacker) addLink(existing, name string) error {
+	if !filepath.IsLocal(existing) {
+		return nil
+	}
+	if err := link(filepath.Join(u.dir, existing), filepath.Join(u.dir, name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (u *unpacker) addFile(name string, size int64, content io.Reader) (err error) {
+	u.files++
+	target := filepath.Join(u.dir, name)
+	// Without a readable file in the base, the content is simply written.
+	old, failed := os.Open(filepath.Join(u.base, name))
+	if failed != nil {
+		return u.write(target, size, content)
+	}
+	defer func() { err = errors.Join(err, old.Close()) }()
+	if info, failed := old.Stat(); failed != nil || info.IsDir() || info.Size() != size {
+		return u.write(target, size, content)
+	}
+	differing, err := compare(old, content)
+	switch {
+	case err != nil:
+		return err
+	case differing == nil:
+		return link(old.Name(), target)
+	}
+	return u.write(target, size, differing)
+}
+
+// compare reads content for as long as it equals old, which has the same size. If they differ, it returns all
+// of the content.
+func compare(old *os.File, content io.Reader) (differing io.Reader, err error) {
+	const chunk = 32 << 10
+	ours, theirs := make([]byte, chunk), make([]byte, chunk)
+	for same := int64(0); ; {
+		n, err := content.Read(theirs)
+		if err != nil && err != io.EOF {
+			return nil, err
+		}
+		if _, err := io.ReadFull(old, ours[:n]); err != nil {
+			return nil, err
+		}
+		if !bytes.Equal(ours[:n], theirs[:n]) {
+			return io.MultiReader(io.NewSectionReader(old, 0, same), bytes.NewReader(theirs[:n]), content), nil
+		}
+		if same += int64(n); err == io.EOF {
+			return nil, nil
+		}
+	}
+}
+
+func (u *unpacker) write(target string, size int64, content io.Reader) error {
+	const blockSize = 4096
+	if err := u.budget.Take(int(size)+blockSize, func() (diskspace.Usage, error) { return u.measure(u.dir) }); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(target), dirMode); err != nil {
+		return err
+	}
+	// An existing file could be shared with another copy.
+	f, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	return errors.Join(err, f.Close(), os.Chtimes(target, u.modified, u.modified))
+}

@@ -1,0 +1,111 @@
+package imagefiles
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// changed returns the copies of a definition that the last good revision does not have. Only those concern a
+// release or a canary. c is the view of the service's project.
+func changed(c state.Cluster, s state.Service) (copies []Copy) {
+	good := c.Spec
+	if c.Rollout.Revision != 0 {
+		r, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
+		good = r.Spec
+	}
+	before := copiesOf(good.Services[s.Name])
+	return slices.DeleteFunc(copiesOf(s), func(k Copy) bool { return slices.Contains(before, k) })
+}
+
+func copiesOf(s state.Service) (copies []Copy) {
+	for _, f := range Entries(s) {
+		copies = append(copies, copyOf(s.Name, s, f, time.Time{}))
+	}
+	return copies
+}
+
+// awaited returns the hosts that must have a copy. A pool host that is about to be deleted holds up nothing.
+func awaited(c state.Cluster) (hosts []state.Host) {
+	for h := range c.Hosts.Values() {
+		if !h.IsLost() && !(h.Draining && c.InPool(h.Name)) {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts
+}
+
+// lacking describes a host that lacks a copy, or returns "".
+func lacking(c state.Cluster, k Copy) string {
+	for _, h := range awaited(c) {
+		switch status, reported := h.Files[k.ID]; {
+		case !reported:
+			return fmt.Sprintf("waiting for %s to copy %s from the image", h.Name, k.Dir)
+		case status.Error != "":
+			return fmt.Sprintf("waiting for %s to copy %s from the image: %s", h.Name, k.Dir, status.Error)
+		}
+	}
+	return ""
+}
+
+// AwaitsCopies returns why the instances of a new definition may not start yet, or "". A rollback does not wait,
+// because hosts retain its files. Neither does a first release, which has no clients to protect.
+func AwaitsCopies(c state.Cluster, s state.Service) string {
+	if ro := c.Rollout; ro.Back || (ro.Revision != 0 && ro.Good == 0) {
+		return ""
+	}
+	for _, k := range changed(c, s) {
+		if why := lacking(c, k); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// AwaitsPages returns why clients do not get the pages of a service of the active revision on every host, or "".
+func AwaitsPages(c state.Cluster, s state.Service) string {
+	copies := changed(c, s)
+	if c.Rollout.Back {
+		copies = copiesOf(s)
+	}
+	for _, k := range copies {
+		if why := lacking(c, k); why != "" {
+			return why
+		}
+		for _, h := range awaited(c) {
+			if !h.Files[k.ID].Front {
+				return fmt.Sprintf("waiting for nginx on %s to serve %s from the image", h.Name, k.Dir)
+			}
+		}
+	}
+	return ""
+}
+
+// Invalid returns why the image of a new definition cannot supply its files, or "".
+func Invalid(c state.Cluster, s state.Service) string {
+	for _, k := range changed(c, s) {
+		for h := range c.Hosts.Values() {
+			if status := h.Files[k.ID]; status.Invalid {
+				return fmt.Sprintf("%s: x-ingress.files: image_dir %s: %s", s.Name, k.Dir, status.Error)
+			}
+		}
+	}
+	return ""
+}
+
+// Failure is a host's failure to copy a directory.
+type Failure struct{ Host, Dir, Error string }
+
+// Failures returns the failures to copy the directories of a definition on hosts that are not lost.
+func Failures(c state.Cluster, s state.Service) (all []Failure) {
+	for _, k := range copiesOf(s) {
+		for _, h := range awaited(c) {
+			if status := h.Files[k.ID]; status.Error != "" {
+				all = append(all, Failure{h.Name, k.Dir, status.Error})
+			}
+		}
+	}
+	return all
+}

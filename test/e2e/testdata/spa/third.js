@@ -1,0 +1,1 @@
+export const title = `third view of ${BUILD}`;
