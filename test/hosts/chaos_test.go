@@ -58,6 +58,10 @@ func TestChaos(t *testing.T) {
 		s.Logf("all was right %s after the last fault", took.Round(100*time.Millisecond))
 	})
 	s.Logf("of %d requests %d failed, the slowest took %s; the operator did %v", r.all, len(r.failed), r.slowest.Round(time.Millisecond), o.done)
+	// No fault lasts longer than 20 seconds, but those of the three hosts can follow each other.
+	if 2*len(r.failed) > r.all || r.outage > 3*time.Minute {
+		s.Errorf("invariant: %d of %d requests failed, and none succeeded for %s", len(r.failed), r.all, r.outage.Round(time.Second))
+	}
 	r.during(s, "after the last fault", s.Hosts, func() { time.Sleep(10 * time.Second) })
 	r.complete(s)
 	o.agreed()

@@ -125,6 +125,9 @@ type sales struct {
 	all     int
 	failed  []string
 	slowest time.Duration
+	// succeeded is the time of the last success, and outage the longest time between two.
+	succeeded time.Time
+	outage    time.Duration
 }
 
 // buy sends one request. Every other request writes.
@@ -160,20 +163,27 @@ func (r *sales) buy(ctx context.Context, host string) {
 	r.slowest = max(r.slowest, time.Since(begin))
 	if why != "" {
 		r.failed = append(r.failed, why)
-	} else if method == http.MethodPost {
+		return
+	}
+	r.outage, r.succeeded = max(r.outage, time.Since(r.succeeded)), time.Now()
+	if method == http.MethodPost {
 		r.sold = append(r.sold, id)
 	}
 }
 
 // during sends customer requests to the given hosts while do runs. Every
-// request must succeed, and none should need longer than the minute that a
-// gateway waits.
+// request must succeed.
 func (r *sales) during(s *scene, what string, through []*hosts.Host, do func()) {
 	s.Helper()
 	begin := time.Now()
+	stalls := watchStalls()
+	defer stalls()
 	r.served(s, through, do)
 	s.Logf("%s: %d requests in %s, %d failed, the slowest took %s", what, r.all, time.Since(begin).Round(time.Second), len(r.failed), r.slowest.Round(time.Millisecond))
-	if len(r.failed) > 0 && r.slowest < 50*time.Second {
+	if len(r.failed) > 0 && stalls() >= harmfulStall {
+		s.Skipf("inconclusive: %s: this machine stalled for %s", what, stalls())
+	}
+	if len(r.failed) > 0 {
 		slices.Sort(r.failed)
 		s.Errorf("invariant: %s: %d of %d requests failed:\n%s", what, len(r.failed), r.all, strings.Join(slices.Compact(r.failed), "\n"))
 	}
@@ -183,6 +193,7 @@ func (r *sales) during(s *scene, what string, through []*hosts.Host, do func()) 
 func (r *sales) served(s *scene, through []*hosts.Host, do func()) {
 	r.mu.Lock()
 	r.all, r.failed, r.slowest = 0, nil, 0
+	r.succeeded, r.outage = time.Now(), 0
 	r.mu.Unlock()
 	ctx, end := context.WithCancel(s.Context())
 	var customers sync.WaitGroup
@@ -269,8 +280,14 @@ func sell(s *scene) {
 // open deploys the shop and returns its compose file.
 func (s *scene) open() (text string) {
 	s.Helper()
+	return s.openWith(store)
+}
+
+// openWith is open for a variant of the compose file.
+func (s *scene) openWith(file string) (text string) {
+	s.Helper()
 	s.images()
-	text = strings.ReplaceAll(store, "ENDPOINT", s.bucket())
+	text = strings.ReplaceAll(file, "ENDPOINT", s.bucket())
 	s.deploy(s.Hosts[0], text)
 	s.ask("CREATE TABLE sales (id bigint PRIMARY KEY, what text)")
 	return text

@@ -122,6 +122,9 @@ func (s *yearStep) read(l *ledger, after time.Time) (process string, found map[i
 	return process, found
 }
 
+// longestOutage is how long even an announced stop may last.
+const longestOutage = 5 * time.Minute
+
 // checkStores checks that each service has its writes, and that it has neither restarted nor
 // failed a request unless the step announced that.
 func (s *yearStep) checkStores() {
@@ -143,13 +146,19 @@ func (s *yearStep) checkStores() {
 		for _, w := range l.since(s.start) {
 			if w.acknowledged() && w.ended.After(last) {
 				pause, last = max(pause, w.ended.Sub(last)), w.ended
-			} else if w.failure != nil && !errors.Is(w.failure, errSlow) {
+			} else if w.failure != nil {
 				failures = append(failures, fmt.Sprintf("%s through %s (%v)", clockTime(w.sent), w.host, w.failure))
 			}
 		}
-		if len(failures) > 0 && !announced && !slices.Contains(s.stops, "app") {
+		unannounced := len(failures) > 0 && !announced && !slices.Contains(s.stops, "app")
+		switch {
+		case (unannounced || pause > longestOutage) && s.stalls() >= harmfulStall:
+			s.note("INCONCLUSIVE: %s failed %d writes, and this machine stalled for %s", l.service, len(failures), s.stalls())
+		case unannounced:
 			s.Errorf("UNANNOUNCED: %s failed %s", l.service, abridge(failures))
-		} else if len(failures) > 0 || pause > 5*time.Second {
+		case pause > longestOutage:
+			s.Errorf("OUTAGE: %s acknowledged nothing for %s", l.service, pause.Round(time.Second))
+		case len(failures) > 0 || pause > 5*time.Second:
 			s.note("%s acknowledged nothing for %s, and failed %d writes", l.service, pause.Round(time.Second), len(failures))
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"slices"
 	"strconv"
@@ -47,9 +46,6 @@ type rewind struct {
 	kept map[int]bool
 }
 
-// errSlow marks a request that timed out. Slowness alone fails no step.
-var errSlow = errors.New("timed out")
-
 func (l *ledger) request(ctx context.Context, method, address, path string, timeout time.Duration) (string, error) {
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+address+"/"+l.service+path, nil)
 	if err != nil {
@@ -63,9 +59,6 @@ func (l *ledger) request(ctx context.Context, method, address, path string, time
 		if err = errors.Join(err, response.Body.Close()); err == nil && response.StatusCode != http.StatusOK {
 			err = fmt.Errorf("%s: %.200s", response.Status, strings.Join(strings.Fields(string(text)), " "))
 		}
-	}
-	if e, ok := errors.AsType[net.Error](err); (ok && e.Timeout()) || (err != nil && strings.Contains(err.Error(), "i/o timeout")) {
-		err = fmt.Errorf("%w: %w", errSlow, err)
 	}
 	return string(text), err
 }
@@ -166,7 +159,7 @@ func TestLedger(t *testing.T) {
 	for n := range 6 {
 		l.writes = append(l.writes, ledgerWrite{sent: at(10 * n), ended: at(10*n + 2)})
 	}
-	l.writes[1].failure = errSlow
+	l.writes[1].failure = context.DeadlineExceeded
 	l.rewound(at(35), at(45), map[int]bool{0: true})
 	for _, c := range []struct {
 		second int

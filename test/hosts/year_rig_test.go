@@ -122,6 +122,8 @@ type yearStep struct {
 	start time.Time
 	// stops has the services that may stop. If it has app, requests to any service may fail.
 	stops []string
+	// stalls returns this machine's longest stall during the step.
+	stalls func() time.Duration
 }
 
 // part runs a subtest, and logs the cluster's state if the subtest fails.
@@ -129,8 +131,9 @@ func (y *year) part(t *testing.T, n int, name string, run func(*yearStep)) bool 
 	return t.Run(fmt.Sprintf("%d-%s", n, name), func(t *testing.T) {
 		s := &yearStep{
 			year: y, pairScene: &pairScene{scene: &scene{T: t, Fleet: y.root.Fleet, dir: y.root.dir}},
-			rand: rand.New(rand.NewPCG(*yearSeed, uint64(n))), start: time.Now(),
+			rand: rand.New(rand.NewPCG(*yearSeed, uint64(n))), start: time.Now(), stalls: watchStalls(),
 		}
+		defer s.stalls()
 		defer func() {
 			if y.lastStart = s.start; t.Failed() {
 				s.diagnose()
