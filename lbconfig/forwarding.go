@@ -125,7 +125,8 @@ func (v siteView) ProxyHeaders() string {
 }
 
 var (
-	comment        = regexp.MustCompile(`(?m)(^|[\s;{}])#.*`)
+	// inert matches a comment or a string, whose braces open and close no block.
+	inert          = regexp.MustCompile(`(?m)(?:^|\s)(?:#.*|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')`)
 	innermostBlock = regexp.MustCompile(`\{[^{}]*\}`)
 	setHeader      = regexp.MustCompile(`(?:^|[\s;])proxy_set_header\s+["']?([\w-]+)`)
 )
@@ -135,7 +136,12 @@ func (t Text) requestHeaders() (names []string) {
 	if !strings.Contains(t.Text, "proxy_set_header") {
 		return nil
 	}
-	text := comment.ReplaceAllString(t.Text, "$1")
+	text := inert.ReplaceAllStringFunc(t.Text, func(match string) string {
+		if strings.ContainsAny(match, "{}#") {
+			return " "
+		}
+		return match
+	})
 	for innermostBlock.MatchString(text) {
 		text = innermostBlock.ReplaceAllString(text, ";")
 	}

@@ -10,6 +10,7 @@ func TestCustomDirectiveReplacesAForwardingHeader(t *testing.T) {
 		"proxy_set_header X-Scheme https;":                                      true,
 		"location /a { if ($x) { return 403; } } proxy_set_header x-scheme $a;": true,
 		"location /a { proxy_set_header X-Scheme https; }":                      false,
+		`location /a { return 200 "}"; proxy_set_header X-Scheme https; }`:      false,
 		"# proxy_set_header X-Scheme https;":                                    false,
 	} {
 		var v siteView

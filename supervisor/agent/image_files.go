@@ -2,6 +2,7 @@ package agent
 
 import (
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -22,6 +23,9 @@ func (r *router) withImageFiles(c state.Cluster, cfg lbconfig.Config) (lbconfig.
 	}
 	if h, _ := c.Hosts.Get(r.Host); statuses == nil {
 		statuses = h.Files
+	}
+	if !c.Supports(stateformat.ImageFiles) {
+		return cfg, nil
 	}
 	return cfg, statuses
 }

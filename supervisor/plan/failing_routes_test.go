@@ -296,7 +296,8 @@ func TestSimulatedReleasesByRoute(t *testing.T) {
 	testenv.CI(t)
 	play := func(name string, runs int, checkout func(state.Instance) float64) (byRoute, reported int) {
 		failed, all := 0, time.Duration(0)
-		for seed := range uint64(runs) {
+		for n := range uint64(runs) {
+			seed := *firstRelease + n
 			var site *visited
 			outcome, took := simulate(t, seed, 0, func(v *visited) {
 				site = v

@@ -16,7 +16,10 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-var simulatedReleases = flag.Int("releases", 1000, "number of healthy releases to simulate")
+var (
+	simulatedReleases = flag.Int("releases", 1000, "number of healthy releases to simulate")
+	firstRelease      = flag.Uint64("releases.first", 0, "seed of the first simulated release")
+)
 
 func shop(name, hash string, replicas int) state.Service {
 	s := web(hash, replicas)
@@ -410,7 +413,7 @@ func TestSimulatedReleases(t *testing.T) {
 	} {
 		failed, all := 0, time.Duration(0)
 		for seed := range tc.runs {
-			outcome, took := simulate(t, uint64(seed), tc.broken)
+			outcome, took := simulate(t, *firstRelease+uint64(seed), tc.broken)
 			if all += took; outcome == state.ReleaseFailed {
 				failed++
 			}

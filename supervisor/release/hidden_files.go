@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -35,7 +36,7 @@ func (r *Releases) hiddenFiles(ctx context.Context, c state.Cluster, spec state.
 				warnings = append(warnings, fmt.Sprintf("services.%s: cannot compare %s in the images: %v", name, m.Target, err))
 			case changed:
 				warnings = append(warnings, fmt.Sprintf("services.%s: the new image changes files in %s, but the volume %s hides "+
-					"them unless the container copies them there; to serve the image's files, remove that mount and "+
+					"them unless the container copies them there; if it holds only static files, remove that mount and "+
 					"set x-ingress.files to [{path: /static/, image_dir: %[2]s}] with your path", name, m.Target, m.Source))
 			}
 		}
@@ -43,10 +44,15 @@ func (r *Releases) hiddenFiles(ctx context.Context, c state.Cluster, spec state.
 	return warnings
 }
 
-// isPublished reports whether nginx or another service reads a volume of a service.
+var isWebServer = regexp.MustCompile(`nginx|caddy|httpd`)
+
+// isPublished reports whether nginx serves a volume of a service, or another service seems to.
 func isPublished(spec state.Spec, service, volume string) bool {
 	for name, s := range spec.Services {
-		if name != service && (state.Mount{Type: "volume", Source: volume}).Within(s.Container.Mounts) {
+		reads := func(m state.Mount) bool {
+			return m.Source == volume && (m.ReadOnly || isWebServer.MatchString(s.Container.Image))
+		}
+		if name != service && slices.ContainsFunc(s.Container.Mounts, reads) {
 			return true
 		}
 		if s.Ingress == nil {

@@ -78,7 +78,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.discardedVolumes(ctx, spec), r.erasedBySleep(ctx, spec), rebuildWarnings(spec, d), differences,
 		state.PasswordWarnings(c.Spec, spec), state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec),
-		r.hiddenFiles(ctx, c, spec), r.undoneDeploys(c, spec, d))
+		r.hiddenFiles(ctx, c, spec), undoneDeploys(c, spec, d))
 	return spec, warnings, err
 }
 

@@ -24,7 +24,8 @@ func TestDeployWarnsAboutVolumeThatHidesChangedFiles(t *testing.T) {
 	for _, c := range []struct {
 		image, rest string
 		warns       bool
-	}{{"changed", served, true}, {"added", proxied, true}, {"same", served, false}, {"empty", served, false}, {"changed", "}", false}} {
+	}{{"changed", served, true}, {"added", proxied, true}, {"same", served, false}, {"empty", served, false}, {"changed", "}", false},
+		{"changed", strings.Replace(proxied, ":ro", "", 1), false}} {
 		r, _ := deployer(t, "first", c.image)
 		r.ReadImageDirectory = func(_ context.Context, image, _ string, read func(io.Reader) error) error {
 			var archive bytes.Buffer

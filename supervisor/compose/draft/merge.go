@@ -94,6 +94,8 @@ func merged(path []string, base, over *yaml.Node) (*yaml.Node, error) {
 		return over, nil
 	case base == nil:
 		return over, nil
+	case len(path) == 3 && slices.Contains([]string{"dns", "dns_search", "env_file", "logging", "tmpfs"}, path[2]):
+		return mergedByCompose(path, base, over)
 	case base.Kind == yaml.MappingNode && over.Kind == yaml.MappingNode:
 		return mergedMappings(path, base, over)
 	case base.Kind == yaml.ScalarNode && over.Kind == yaml.ScalarNode:

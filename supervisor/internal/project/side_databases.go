@@ -155,7 +155,9 @@ func endpointsIn(env map[string]string, mentions bool) (all []endpoint) {
 		}
 		if m := hostVariable.FindStringSubmatch(name); m != nil && !strings.Contains(value, "://") && len(all) == before {
 			variable := databaseVariable(env, m[1])
-			add(value, env[m[1]+"PORT"], cmp.Or(env[variable], unknownDatabase))
+			for _, database := range databasesOf(env, m[1], variable) {
+				add(value, env[m[1]+"PORT"], database)
+			}
 			for n := before; n < len(all); n++ {
 				all[n].databaseVariable = variable
 			}
@@ -178,13 +180,25 @@ func databaseVariable(env map[string]string, prefix string) string {
 			return prefix + suffix
 		}
 	}
-	// An application may share the variable of the server's image, as in DATABASE_HOST with POSTGRES_DB.
-	for _, name := range []string{"POSTGRES_DB", "PGDATABASE", "MYSQL_DATABASE", "MARIADB_DATABASE", "DB_NAME", "DATABASE_NAME"} {
-		if env[name] != "" && (prefix == "DB_" || prefix == "DATABASE_") {
-			return name
+	return ""
+}
+
+// databasesOf returns the databases that a client may use on the host with a prefix. variable is the result of
+// databaseVariable. Without one, the client may read any usual variable, as in DATABASE_HOST with POSTGRES_DB.
+func databasesOf(env map[string]string, prefix, variable string) (all []string) {
+	names := []string{variable}
+	if variable == "" && (prefix == "DB_" || prefix == "DATABASE_") {
+		names = strings.Fields("POSTGRES_DB PGDATABASE MYSQL_DATABASE MARIADB_DATABASE DB_NAME DB_DATABASE DATABASE_NAME")
+	}
+	for _, name := range names {
+		if env[name] != "" {
+			all = append(all, env[name])
 		}
 	}
-	return ""
+	if len(all) == 0 {
+		return []string{unknownDatabase}
+	}
+	return all
 }
 
 // usedEndpoints returns the external databases of a preview. A server counts only if the preview selects no database on it.

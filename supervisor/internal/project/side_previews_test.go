@@ -385,5 +385,7 @@ func TestPreviewMayNameItsDatabaseLikeTheServersImage(t *testing.T) {
 	if e, rejected := errors.AsType[*exchange.Error](err); !rejected || strings.Contains(e.Hint, "--share-secrets") {
 		t.Errorf("production's database gives %#v", err)
 	}
+	half := newDirectory(t, project("pr_1\nDB_NAME=shop")).request()
+	h.wantRejected(preview(false), half, "would get secrets of the main project: DATABASE_HOST")
 	h.deployTo(preview(false), own)
 }

@@ -169,7 +169,9 @@ func attachImageFiles(w *world) hooks {
 func (m *filesModel) lacks(c state.Cluster, s state.Service, has func(l imagefiles.Layout, id string) bool) string {
 	for _, f := range imagefiles.Entries(s) {
 		for _, h := range c.PermanentHosts() {
-			if !h.IsLost() && !has(m.diskOf(h.Name).layout(imagefiles.SiteName(s.Name, f.Path)), imagefiles.CopyID(s, f)) {
+			failed := h.Files[imagefiles.CopyID(s, f)].Error != ""
+			excused := h.IsLost() || (failed && (h.Draining || c.Rollout.Back))
+			if !excused && !has(m.diskOf(h.Name).layout(imagefiles.SiteName(s.Name, f.Path)), imagefiles.CopyID(s, f)) {
 				return h.Name
 			}
 		}
@@ -201,7 +203,7 @@ func (m *filesModel) checkCommit(before, after state.Cluster, cmd state.Command)
 		}
 	case state.FinishRollout:
 		for _, s := range after.Spec.Services {
-			host := m.lacks(after, s, func(l imagefiles.Layout, id string) bool { return l.Front() == id })
+			host := m.lacks(before, s, func(l imagefiles.Layout, id string) bool { return l.Front() == id })
 			if (isNew(s) || before.Rollout.Back) && host != "" {
 				m.fail("pages-follow-release", "revision %d is healthy, and %s serves other pages of %s", cmd.Revision, host, s.Name)
 			}

@@ -36,8 +36,8 @@ func (l Layout) Equal(other Layout) bool {
 
 // inUse returns the copies that clients need now or soon.
 func (s Site) inUse() []Copy {
-	if !s.Active {
-		return s.Required
+	if s.Front.ID == "" {
+		return slices.Concat(s.Required, s.Running)
 	}
 	return slices.Concat([]Copy{s.Front}, s.Required, s.Running)
 }
@@ -63,6 +63,8 @@ func (s Site) Arrange(was Layout, now time.Time) Layout {
 		switch {
 		case id == front || slices.ContainsFunc(s.inUse(), func(k Copy) bool { return k.ID == id }):
 			ended = time.Time{}
+		case slices.Contains(s.Withdrawn, id) && (ended.IsZero() || now.Sub(ended) < Retention):
+			ended = now.Add(-Retention)
 		case ended.IsZero():
 			ended = now
 		}

@@ -37,14 +37,18 @@ func awaited(c state.Cluster) (hosts []state.Host) {
 	return hosts
 }
 
+// isExcused reports whether a host that has failed to make a copy holds up nothing.
+func isExcused(c state.Cluster, h state.Host) bool { return h.Draining || c.Rollout.Back }
+
 // lacking describes a host that lacks a copy, or returns "".
 func lacking(c state.Cluster, k Copy) string {
 	for _, h := range awaited(c) {
 		switch status, reported := h.Files[k.ID]; {
 		case !reported:
 			return fmt.Sprintf("waiting for %s to copy %s from the image", h.Name, k.Dir)
-		case status.Error != "":
-			return fmt.Sprintf("waiting for %s to copy %s from the image: %s", h.Name, k.Dir, status.Error)
+		case status.Error != "" && !isExcused(c, h):
+			return fmt.Sprintf("waiting for %s to copy %s from the image: %s (to go on without that host, run supervisord hosts drain %[1]s)",
+				h.Name, k.Dir, status.Error)
 		}
 	}
 	return ""
@@ -75,7 +79,7 @@ func AwaitsPages(c state.Cluster, s state.Service) string {
 			return why
 		}
 		for _, h := range awaited(c) {
-			if !h.Files[k.ID].Front {
+			if status := h.Files[k.ID]; !status.Front && status.Error == "" {
 				return fmt.Sprintf("waiting for nginx on %s to serve %s from the image", h.Name, k.Dir)
 			}
 		}

@@ -42,7 +42,8 @@ type Site struct {
 	Name string
 	// Active is false if only a canary or an earlier release has the entry.
 	Active bool
-	// Front supplies the pages, and every file that several copies have.
+	// Front supplies the pages, and every file that several copies have. It is zero until the first release
+	// with the entry takes over.
 	Front Copy
 	// Required holds the copies of the active revision and of a canary. Hosts report their status.
 	Required []Copy
@@ -52,6 +53,9 @@ type Site struct {
 	Recent []Copy
 	// Retained lists the IDs of the copies that a rollback may need.
 	Retained []string
+	// Withdrawn lists the IDs of the copies whose entry was corrected for the same image. They may have
+	// files that were never meant to be public.
+	Withdrawn []string
 }
 
 // SiteName returns a file name that identifies an entry.
@@ -122,29 +126,36 @@ func (e entry) site(now time.Time) Site {
 		}
 	}
 	releases := slices.Collect(e.c.Releases.Values())
-	for n, r := range releases {
-		s := e.serviceIn(r.Spec)
-		own, ok := e.declared(s, r.At)
-		if ok {
-			site.Retained = append(site.Retained, own.ID)
-		}
-		if !site.Active || n == len(releases)-1 {
-			continue
-		}
-		if e.hasInstance(s, func(state.Instance) bool { return true }) {
-			site.Running = append(site.Running, e.assumed(s, r.At))
-		}
-		replaced := releases[n+1].Ended
-		if ok && r.State != state.ReleaseFailed && (replaced.IsZero() || now.Sub(replaced) < Retention) {
-			site.Recent = append(site.Recent, own)
-		}
-	}
+	e.addEarlier(&site, releases, now)
 	if site.Active && !e.hasTakenOver(site.Front) {
-		if previous, ok := e.previous(releases); ok {
-			site.Front = previous
-		}
+		site.Front = e.previous(releases, site.Front)
 	}
 	return site
+}
+
+// addEarlier adds the copies of the retained releases to a site. The newest release decides on each copy.
+func (e entry) addEarlier(site *Site, releases []state.Release, now time.Time) {
+	seenHashes := map[string]bool{e.s.Hash: true}
+	var next Copy
+	var replaced time.Time
+	for _, r := range slices.Backward(releases) {
+		s := e.serviceIn(r.Spec)
+		if site.Active && !seenHashes[s.Hash] && e.hasInstance(s, func(state.Instance) bool { return true }) {
+			site.Running = append(site.Running, e.assumed(s, r.At))
+		}
+		seenHashes[s.Hash] = true
+		own, declared := e.declared(s, r.At)
+		if declared && !slices.Contains(site.Retained, own.ID) {
+			site.Retained = append(site.Retained, own.ID)
+			isRecent := replaced.IsZero() || now.Sub(replaced) < Retention
+			if own.Image == next.Image {
+				site.Withdrawn = append(site.Withdrawn, own.ID)
+			} else if isRecent && r.State != state.ReleaseFailed {
+				site.Recent = append(site.Recent, own)
+			}
+		}
+		next, replaced = own, r.Ended
+	}
 }
 
 // declared returns the copy of a definition, if that has the entry.
@@ -207,15 +218,18 @@ func (e entry) hasTakenOver(target Copy) bool {
 }
 
 // previous returns the copy of the newest earlier release that serves, or else that of the last good release.
-func (e entry) previous(releases []state.Release) (Copy, bool) {
-	for _, r := range slices.Backward(releases) {
-		if s := e.serviceIn(r.Spec); s.Hash != e.s.Hash && e.serves(s) {
-			return e.assumed(s, r.At), true
+// It is zero if that release lacks the entry, and target if the site is new.
+func (e entry) previous(releases []state.Release, target Copy) Copy {
+	from, _ := e.c.Releases.Get(state.ReleaseKey(e.c.Rollout.Good))
+	for _, r := range releases {
+		if r.Revision != e.c.Spec.Revision && e.serves(e.serviceIn(r.Spec)) {
+			from = r
 		}
 	}
-	good, _ := e.c.Releases.Get(state.ReleaseKey(e.c.Rollout.Good))
-	if s := e.serviceIn(good.Spec); s.Name != "" {
-		return e.assumed(s, good.At), true
+	s := e.serviceIn(from.Spec)
+	if s.Name == "" {
+		return target
 	}
-	return Copy{}, false
+	own, _ := e.declared(s, from.At)
+	return own
 }

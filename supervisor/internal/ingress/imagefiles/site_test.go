@@ -57,13 +57,18 @@ func TestPagesComeFromTheReleaseThatServes(t *testing.T) {
 	front("a static site waits", "web:1", stage(state.StageBackups), noInstances)
 	front("a static site has passed its stages", "web:2", stage(state.StageVerdict), noInstances)
 	front("the release is over", "web:2", func(s *statetest.Scene) { s.Rollout = state.Rollout{} })
-	front("the earlier release had no entry", "web:1/dist", func(s *statetest.Scene) {
+	front("the same instances have served an earlier release", "web:2", newIsReady, func(s *statetest.Scene) {
+		s.Retain(state.Release{Revision: 3})
+		s.Rollout.Revision = 3
+	})
+	front("the earlier release had no entry", "", func(s *statetest.Scene) {
 		release(s, 1)
 		release(s, 2, entry())
 	})
 	onlyDirChanges := func(s *statetest.Scene) {
 		s.Web.Hash, s.Web.Container.Image, s.Rollout.Services = "1", "web:1", nil
 		s.Web.Ingress = &lbconfig.Ingress{Own: lbconfig.Own{Files: []lbconfig.Files{{Path: "/", ImageDir: "/build"}}}}
+		s.Retain(state.Release{Revision: 2})
 	}
 	front("hosts lack a new directory", "web:1/dist", onlyDirChanges)
 	front("all hosts have a new directory", "web:1/build", onlyDirChanges, reports(state.FilesStatus{}))
@@ -76,6 +81,9 @@ func TestReleaseWaitsForEveryHostThatServes(t *testing.T) {
 	waits("all hosts have the files", "", copied)
 	waits("a host without instances lacks them", "waiting for b to copy /dist", copied, bLacks)
 	waits("a host cannot copy them", "no space", reports(state.FilesStatus{Error: "no space"}))
+	waits("drained hosts cannot copy them", "", reports(state.FilesStatus{Error: "no space"}), func(s *statetest.Scene) {
+		s.A.Draining, s.B.Draining, s.C.Draining = true, true, true
+	})
 	waits("a lost host lacks them", "", copied, bLacks, func(s *statetest.Scene) { s.B.Lost = s.Time })
 	waits("the release is a rollback", "", func(s *statetest.Scene) { s.Rollout.Back = true })
 	waits("the release is the first", "", func(s *statetest.Scene) { s.Rollout.Good = 0 })
@@ -122,5 +130,24 @@ func TestNewHostCopiesTheFrontAndThenTheLastDay(t *testing.T) {
 	}
 	if first, then := missing(), missing(site.Front.ID); !slices.Equal(first, []string{"web:4"}) || !slices.Equal(then, []string{"web:2", "web:3"}) {
 		t.Errorf("it copies %v and then %v", first, then)
+	}
+}
+
+func TestCorrectedDirectoryIsWithdrawnImmediately(t *testing.T) {
+	s := statetest.New()
+	release(s, 1, entry())
+	l := imagefiles.Layout{Copies: map[string]time.Time{}}
+	for n, dir := range []string{"/app", "/dist"} {
+		f := lbconfig.Files{Path: "/", ImageDir: dir}
+		s.Web.Ingress = &lbconfig.Ingress{Own: lbconfig.Own{Files: []lbconfig.Files{f}}}
+		s.Retain(state.Release{Revision: uint64(n + 2)})
+		l.Copies[imagefiles.CopyID(s.Web, f)] = time.Time{}
+	}
+	site := imagefiles.Sites(s.Build(), s.Time)[0]
+	if l = site.Arrange(l, s.Time); !slices.Equal(l.Served, []string{imagefiles.CopyID(s.Web, entry())}) {
+		t.Errorf("it serves %v", l.Served)
+	}
+	if missing := site.Missing(imagefiles.Layout{Copies: map[string]time.Time{site.Front.ID: {}}}); len(missing) > 0 {
+		t.Errorf("a new host copies %v", missing)
 	}
 }

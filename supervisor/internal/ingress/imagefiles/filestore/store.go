@@ -11,6 +11,7 @@
 package filestore
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -142,18 +143,31 @@ func (s Store) build(target string, fill func(dir string) error) error {
 		err = durable.MkdirAllMode(filepath.Dir(target), dirMode)
 	}
 	if err == nil {
+		// The umask must not keep nginx out.
+		err = errors.Join(os.Chmod(s.Root, dirMode), os.Chmod(filepath.Dir(target), dirMode), openDirectories(dir))
+	}
+	if err == nil {
 		err = os.Rename(dir, target)
 	}
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// discard removes a directory, which is complete for as long as it has its name.
+func openDirectories(root string) error {
+	return filepath.WalkDir(root, func(name string, e fs.DirEntry, err error) error {
+		if err != nil || !e.IsDir() {
+			return err
+		}
+		return os.Chmod(name, dirMode)
+	})
+}
+
+// discard removes a directory, which is complete for as long as it has its name. It needs no free space.
 func (s Store) discard(target string) error {
-	dir, err := s.newDir()
-	if err != nil {
+	old := filepath.Join(s.Root, unfinished, rand.Text())
+	if err := errors.Join(os.MkdirAll(filepath.Dir(old), dirMode), os.Rename(target, old)); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(target, filepath.Join(dir, "old")), os.RemoveAll(dir))
+	return os.RemoveAll(old)
 }
 
 func (s Store) newDir() (string, error) {
@@ -161,11 +175,7 @@ func (s Store) newDir() (string, error) {
 	if err := durable.MkdirAllMode(parent, dirMode); err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp(parent, "")
-	if err != nil {
-		return "", err
-	}
-	return dir, os.Chmod(dir, dirMode)
+	return os.MkdirTemp(parent, "")
 }
 
 // list returns the names in a directory, which may be missing.

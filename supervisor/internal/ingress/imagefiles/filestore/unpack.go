@@ -173,5 +173,5 @@ func (u *unpacker) write(target string, size int64, content io.Reader) error {
 		return err
 	}
 	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close(), os.Chtimes(target, u.modified, u.modified))
+	return errors.Join(err, f.Chmod(fileMode), f.Close(), os.Chtimes(target, u.modified, u.modified))
 }
