@@ -53,6 +53,9 @@ func listAvoidance(site Site, unobserved bool, list func(name string, servers []
 	if len(site.Reserve) > 0 {
 		list("_reserve."+site.Service, site.Reserve)
 	}
+	if len(site.Unreachable) > 0 {
+		list("_unreachable."+site.Service, site.Unreachable)
+	}
 	if trial := slices.DeleteFunc(slices.Clone(site.Servers), func(s Server) bool { return !s.Trial }); len(trial) > 0 {
 		list("_trial."+site.Service, trial)
 	}

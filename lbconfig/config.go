@@ -40,6 +40,8 @@ type Config struct {
 	// HTTP2On enables HTTP/2 with the separate directive of nginx 1.25.1 and
 	// later. Earlier versions support only a parameter of "listen".
 	HTTP2On bool
+	// HTTP2Limits is set for nginx before 1.19.7, which has separate limits for the headers of HTTP/2.
+	HTTP2Limits bool
 	// DefaultKeepalive is set if nginx reuses connections to every upstream by
 	// default, as 1.29.7 and later do.
 	DefaultKeepalive bool
@@ -56,6 +58,8 @@ type Config struct {
 	// Reserved lists the domains in which a name without a site gets 404, even if a site has
 	// a wider wildcard or AnyHost. A site for exactly that wildcard takes precedence.
 	Reserved []string
+	// Unfit makes /health of the default server fail, so that a load balancer leaves this host.
+	Unfit bool
 	// Domains is the directory with the certificates of customers' domains; see Ingress.Domains.
 	// If it or Instances is "", nginx serves no such domain.
 	Domains string
@@ -78,6 +82,9 @@ type Site struct {
 	// Reserve lists servers that get requests only in place of one of Servers that is avoided, or that is
 	// on trial and has yet to prove itself. It has no effect without Config.Instances.
 	Reserve []Server
+	// Unreachable lists servers that get only the requests that all others have refused. They matter if the
+	// configuration outlives a partition, as in a reboot. It has no effect without Config.Instances.
+	Unreachable []Server
 	// Certificates holds exactly one certificate for each hostname if
 	// Ingress.TLS is set.
 	Certificates []Certificate

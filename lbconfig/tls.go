@@ -178,7 +178,7 @@ func commonViewOf(c Config, l listeners) commonView {
 	return commonView{
 		listeners: l, Generation: c.Generation, Status: c.Status,
 		Instances: c.Instances, KeepIdle: c.KeepIdle, Challenge: c.Challenge, Fallback: c.Fallback,
-		Supplement: c.Supplement, Wake: c.Wake, Reserved: reservedNames(c), Domains: c.Domains,
+		Supplement: c.Supplement, Wake: c.Wake, Reserved: reservedNames(c), Domains: c.Domains, Unfit: c.Unfit,
 	}
 }
 

@@ -126,6 +126,7 @@ func (c Config) Validate() error {
 		validateServers(site, "servers", site.Servers, &p)
 		validateServers(site, "leaving", site.Leaving, &p)
 		validateServers(site, "reserve", site.Reserve, &p)
+		validateServers(site, "unreachable", site.Unreachable, &p)
 		site.validateCertificates(&p)
 		for i, hidden := range site.Hidden {
 			validateDomainsPath(index("hidden", i), hidden, &p)

@@ -17,6 +17,7 @@ type listeners struct {
 	TrustedProxies    []string
 	ProxyProtocol     bool
 	HTTP2On           bool
+	HTTP2Limits       bool
 	MaxRequestHeaders int64
 	// SetByLua is set if Lua can run before the other directives of a server.
 	SetByLua bool
@@ -26,12 +27,16 @@ type listeners struct {
 	ForCustomers bool
 }
 
+// AllRequestHeaders returns the limit for all headers of a request, which have eight buffers over HTTP/1.
+func (l listeners) AllRequestHeaders() int64 { return 8 * l.MaxRequestHeaders }
+
 func listenersOf(c Config) listeners {
 	l := listeners{
 		Listen:            listenAddresses(c.Listen, c.IPv6),
 		TrustedProxies:    networks(c.Frontend.TrustedProxies),
 		ProxyProtocol:     c.Frontend.ProxyProtocol,
 		HTTP2On:           c.HTTP2On,
+		HTTP2Limits:       c.HTTP2Limits,
 		SetByLua:          c.SetByLua && c.Instances != "",
 		CacheZone:         c.Supplement.zone(),
 		MaxRequestHeaders: c.Frontend.WithDefaults().MaxRequestHeaders,
@@ -56,6 +61,7 @@ type commonView struct {
 	Supplement Supplement
 	// Reserved holds the wildcards that the default servers have.
 	Reserved []string
+	Unfit    bool
 }
 
 // reservedNames returns the sorted wildcards of Config.Reserved that no site has.

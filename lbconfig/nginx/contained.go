@@ -35,11 +35,13 @@ var _ Process = Contained{}
 // Test runs nginx -t in the container.
 func (c Contained) Test(ctx context.Context, conf string) error {
 	binary := cmp.Or(c.Binary, "nginx")
-	output, code, err := c.Container.Exec(ctx, append([]string{binary}, testArgs(conf)...))
-	if err != nil {
-		return fmt.Errorf("running %s -t in its container: %w", binary, err)
-	}
-	return testResult(output, code)
+	return testConfiguration(conf, func(args ...string) ([]byte, int, error) {
+		output, code, err := c.Container.Exec(ctx, append([]string{binary}, args...))
+		if err != nil {
+			return nil, 0, fmt.Errorf("running %s -t in its container: %w", binary, err)
+		}
+		return output, code, nil
+	})
 }
 
 // Reload sends SIGHUP to the container.

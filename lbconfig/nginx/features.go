@@ -229,7 +229,7 @@ func (a *Applier) applyForVersion(ctx context.Context, cfg lbconfig.Config) (lbc
 	if err != nil || !unknown {
 		return outcome, err
 	}
-	if a.detectVersion(ctx); !a.supportsVersion(1, 25, 1) {
+	if a.detectVersion(ctx); !a.supportsVersion(1, 25, 1) && !a.limitsHTTP2() {
 		return outcome, nil
 	}
 	second, err := a.applyForVersion(ctx, cfg)

@@ -1,6 +1,7 @@
 package nginx
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,21 +30,20 @@ var _ Process = Host{}
 
 // Test runs nginx -t.
 func (h Host) Test(ctx context.Context, conf string) error {
-	binary := h.Binary
-	if binary == "" {
-		binary = "nginx"
-	}
-	cmd := exec.CommandContext(ctx, binary, testArgs(conf)...)
-	cmd.WaitDelay = time.Second
-	output, err := cmd.CombinedOutput()
-	if ctx.Err() != nil {
-		return fmt.Errorf("running %s -t: %w", binary, ctx.Err())
-	}
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		return fmt.Errorf("running %s -t: %w", binary, err)
-	}
-	return testResult(output, cmd.ProcessState.ExitCode())
+	binary := cmp.Or(h.Binary, "nginx")
+	return testConfiguration(conf, func(args ...string) ([]byte, int, error) {
+		cmd := exec.CommandContext(ctx, binary, args...)
+		cmd.WaitDelay = time.Second
+		output, err := cmd.CombinedOutput()
+		if ctx.Err() != nil {
+			return nil, 0, fmt.Errorf("running %s -t: %w", binary, ctx.Err())
+		}
+		var exit *exec.ExitError
+		if err != nil && !errors.As(err, &exit) {
+			return nil, 0, fmt.Errorf("running %s -t: %w", binary, err)
+		}
+		return output, cmd.ProcessState.ExitCode(), nil
+	})
 }
 
 // Reload sends SIGHUP to the master. nginx -s reload does the same, but first

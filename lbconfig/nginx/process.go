@@ -1,6 +1,7 @@
 package nginx
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -80,12 +81,23 @@ func messagesIn(log string) (all []string) {
 // terminal output.
 var message = regexp.MustCompile(`(?m)\[(?:emerg|alert|crit|error)\] (?:\d+#\d+: )?(.+)$`)
 
-// testArgs returns the arguments that make nginx test a main file.
-func testArgs(conf string) []string {
-	// Without -e, nginx first opens its compiled-in log, which only root may
-	// do.
-	return []string{"-t", "-q", "-e", "stderr", "-c", conf}
+// testConfiguration makes nginx test a main file. run runs nginx with arguments.
+func testConfiguration(conf string, run func(args ...string) (output []byte, exitCode int, err error)) error {
+	// Without -e, nginx first opens its compiled-in log, which only root may do.
+	output, code, err := run("-t", "-q", "-e", "stderr", "-c", conf)
+	if err == nil && bytes.Contains(output, []byte(`invalid option: "e"`)) {
+		// The option is new in version 1.19.5.
+		output, code, err = run("-t", "-q", "-c", conf)
+		output = compiledInLog.ReplaceAll(output, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return testResult(output, code)
 }
+
+// compiledInLog matches a message that does not fail a test.
+var compiledInLog = regexp.MustCompile(`.*could not open error log file.*\n`)
 
 // testResult converts the output of nginx -t into an error.
 func testResult(output []byte, exitCode int) error {

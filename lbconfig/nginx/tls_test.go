@@ -138,6 +138,8 @@ func TestTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		req.Host = "www.shop.test"
+		// Before version 1.19.7, HTTP/2 has a separate limit of 4 KB.
+		req.Header.Set("Cookie", strings.Repeat("~", 6000))
 		resp, err := transport.RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)

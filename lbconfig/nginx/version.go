@@ -69,10 +69,14 @@ func (a *Applier) supportsVersion(major, minor, patch int) bool {
 	return a.version.atLeast(major, minor, patch) && !a.testsOlder
 }
 
+// limitsHTTP2 reports whether nginx has separate limits for HTTP/2. Later versions only warn about those directives.
+func (a *Applier) limitsHTTP2() bool { return a.version != (version{}) && !a.version.atLeast(1, 19, 7) }
+
 // withVersionFeatures enables the features that the nginx version supports. Each uses a
 // separate directive, and newer matches an older version's error for it.
 func (a *Applier) withVersionFeatures(cfg lbconfig.Config) lbconfig.Config {
 	cfg.HTTP2On = a.supportsVersion(1, 25, 1)
+	cfg.HTTP2Limits = a.limitsHTTP2()
 	if cfg.KeepIdle = 0; a.supportsVersion(1, 27, 4) {
 		cfg.KeepIdle = keepIdle
 	}

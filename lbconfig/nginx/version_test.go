@@ -1,6 +1,7 @@
 package nginx_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,7 +20,7 @@ func TestFeaturesFollowNginxVersion(t *testing.T) {
 		version        string
 		http2On, idles bool
 	}{
-		{"1.22.1", false, false}, {"1.25.0", false, false}, {"1.25.1", true, false}, {"1.27.3", true, false},
+		{"1.18.0", false, false}, {"1.22.1", false, false}, {"1.25.0", false, false}, {"1.25.1", true, false}, {"1.27.3", true, false},
 		{"1.27.4", true, true}, {"1.28.0", true, true}, {"2.0.0", true, true}, {"unknown", false, false},
 	} {
 		t.Run(tc.version, func(t *testing.T) {
@@ -38,6 +39,9 @@ func TestFeaturesFollowNginxVersion(t *testing.T) {
 				}
 				if got := strings.Contains(string(text), "keepalive_min_timeout 1s;"); got != tc.idles {
 					t.Errorf("keepalive_min_timeout is used: %v, want %v", got, tc.idles)
+				}
+				if got := strings.Contains(string(text), "http2_max_field_size"); got != (tc.version == "1.18.0") {
+					t.Errorf("http2_max_field_size is used: %v", got)
 				}
 				if on, old := strings.Contains(string(text), "http2 on;"), strings.Contains(string(text), "ssl http2"); on != tc.http2On || old == tc.http2On {
 					t.Errorf("http2 on: %v, listen … http2: %v", on, old)
@@ -92,5 +96,25 @@ func TestRunningNginxReportsVersion(t *testing.T) {
 	p.serve()
 	if got, err := p.host().Version(t.Context()); err != nil || !strings.HasPrefix(got, "1.") {
 		t.Errorf("the real one: %q, %v", got, err)
+	}
+}
+
+func TestConfigurationIsTestedWithoutTheOptionForTheErrorLog(t *testing.T) {
+	// Like nginx 1.18 without root.
+	const script = `#!/bin/sh
+case $* in *" -e "*) echo 'nginx: invalid option: "e"'; exit 1 ;; esac
+echo 'nginx: [alert] could not open error log file: open() "/var/log/nginx/error.log" failed (13: Permission denied)'
+case $* in *bad) echo 'nginx: [emerg] unknown directive'; exit 1 ;; esac
+`
+	old := nginx.Host{Binary: filepath.Join(t.TempDir(), "nginx")}
+	if err := os.WriteFile(old.Binary, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := old.Test(t.Context(), "good"); err != nil {
+		t.Error(err)
+	}
+	var rejected *nginx.ConfigError
+	if err := old.Test(t.Context(), "bad"); !errors.As(err, &rejected) || rejected.Reason != "unknown directive" {
+		t.Errorf("a bad file: %v", err)
 	}
 }

@@ -163,8 +163,8 @@ local function attach(all)
     end
 end
 
--- attach_health prepares the sites for avoid.lua. The sites "_reserve.NAME" and "_trial.NAME" list
--- instances of NAME. "_tolerant.NAME" turns avoidance off, and "_unobserved.NAME" leaves it to the daemon.
+-- attach_health prepares the sites for avoid.lua. The sites "_reserve.NAME", "_trial.NAME" and "_unreachable.NAME"
+-- list instances of NAME. "_tolerant.NAME" turns avoidance off, and "_unobserved.NAME" leaves it to the daemon.
 local function attach_health(all)
     local none, records, trial = group(), {}, {}
     for name, site in pairs(all) do
@@ -176,6 +176,12 @@ local function attach_health(all)
                 for _, s in ipairs(of.servers) do
                     s.canary = site.groups.canary.by_address[s.address] ~= nil
                     table.insert(site.members, s)
+                end
+            end
+            site.successors = {}
+            for _, servers in ipairs({ site.members, (all["_unreachable." .. name] or none).servers }) do
+                for _, s in ipairs(servers) do
+                    table.insert(site.successors, s)
                 end
             end
             local on_trial = (all["_trial." .. name] or none).servers
@@ -583,9 +589,9 @@ function M.again(name)
     attempts.retried()
     local tried, last = history()
     local servers, from, chosen = site.servers, last and site.by_address[last], nil
-    for n = 1, #site.members do
-        -- The reserve comes after the others, and an avoided instance comes last.
-        local s = n > #servers and site.members[n] or servers[((from and from.at or 0) + n - 1) % #servers + 1]
+    for n = 1, #site.successors do
+        -- The reserve and the unreachable instances come after the others, and an avoided instance comes last.
+        local s = n > #servers and site.successors[n] or servers[((from and from.at or 0) + n - 1) % #servers + 1]
         local status = tried[s.address]
         -- An instance that has responded with 200 has sent X-Accel-Redirect, and has not seen the new path.
         if not status or status == "404" or status == "200" then
