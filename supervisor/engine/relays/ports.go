@@ -10,12 +10,15 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
+
+	"github.com/supervisord/supervisord/internal/portfilter"
 )
 
 // GatewayTarget returns the network and the container port to which a gateway's published port leads.
 func GatewayTarget() (name string, port uint16) { return externalNetwork, 7947 }
 
-// Bridges maps the names of all bridge networks to their interfaces.
+// Bridges maps the names of all bridge networks to their interfaces. A network whose containers other machines
+// may route to is also listed under "routed NAME".
 func (e *Engine) Bridges(ctx context.Context) (map[string]string, error) {
 	all := map[string]string{}
 	return all, e.withClient(ctx, func(ctx context.Context, api *client.Client) error {
@@ -24,12 +27,25 @@ func (e *Engine) Bridges(ctx context.Context) (map[string]string, error) {
 			return fmt.Errorf("list networks: %w", err)
 		}
 		for _, n := range list {
-			if n.Driver == "bridge" {
-				all[n.Name] = cmp.Or(n.Options["com.docker.network.bridge.name"], fmt.Sprintf("br-%.12s", n.ID))
+			if n.Driver != "bridge" {
+				continue
+			}
+			all[n.Name] = cmp.Or(n.Options[bridgeOption+"name"], fmt.Sprintf("br-%.12s", n.ID))
+			if isRouted(n.Options) {
+				all[portfilter.RoutedKey(n.Name)] = all[n.Name]
 			}
 		}
 		return nil
 	})
+}
+
+const bridgeOption = "com.docker.network.bridge."
+
+// isRouted reports whether the options of a bridge let other machines reach its containers without NAT.
+func isRouted(options map[string]string) bool {
+	isOpen := func(mode string) bool { return mode == "routed" || mode == "nat-unprotected" }
+	return isOpen(options[bridgeOption+"gateway_mode_ipv4"]) || isOpen(options[bridgeOption+"gateway_mode_ipv6"]) ||
+		options[bridgeOption+"trusted_host_interfaces"] != "" || options[bridgeOption+"enable_ip_masquerade"] == "false"
 }
 
 // publishedAt returns the "IP:port" of a running gateway, or "" for any other relay.
