@@ -34,7 +34,8 @@ architecture() {
 missing_packages() {
 	# Docker starts no container without apparmor_parser if the kernel has AppArmor.
 	has dockerd || printf ' docker.io apparmor ca-certificates'
-	has nginx || printf ' nginx-light'
+	# Before version 1.22, nginx-light lacks modules that the sites need.
+	has nginx || printf ' nginx'
 }
 
 configure_apt() { printf 'DPkg::Lock::Timeout "60";\nAcquire::Retries "3";\n' >"$work/apt.conf"; }

@@ -22,7 +22,7 @@ conflicts:
   - supervisor
 recommends:
   - docker.io | docker-ce
-  - nginx-light | nginx
+  - nginx
   - libnginx-mod-http-lua
 contents:
   - src: ${PROGRAM}

@@ -22,7 +22,8 @@ func start(t *testing.T) *scene {
 
 var containerd = flag.Bool("hosts.containerd", false, "use Docker's containerd image store, which needs trixie or sid")
 
-var suite = flag.String("hosts.suite", hosts.Bookworm, "Debian's `suite` on the hosts: bookworm, trixie, or sid for the newest engine and nginx on trixie")
+var suite = flag.String("hosts.suite", hosts.Bookworm,
+	"Debian's `suite` on the hosts: bookworm, trixie, sid for the newest engine and nginx on trixie, or bullseye for TestSetup")
 
 // boot boots hosts without the daemon. They are removed when the test ends.
 func boot(t *testing.T, n int) *scene {

@@ -45,8 +45,7 @@ func rentedRecipe(suite string) Recipe {
 		Suite: suite, Packages: "systemd-sysv,dbus,iproute2,procps,openssh-server,sudo",
 		Later: []string{"ufw", "needrestart", "nmap", "tcpdump"},
 		Offered: []string{
-			"docker.io", "apparmor", "ca-certificates", "curl", "nftables", "nginx-light", "libnginx-mod-http-lua",
-			"wireguard-tools", "wireguard-go",
+			"docker.io", "apparmor", "ca-certificates", "curl", "nftables", "nginx", "wireguard-tools",
 		},
 		Files: map[string]string{
 			"etc/outer-interface.sh":                              outerInterface,
@@ -55,6 +54,11 @@ func rentedRecipe(suite string) Recipe {
 			"etc/systemd/system/docker.service.d/registries.conf": noRegistries,
 		},
 	}
+	// Debian 11 stands in for Ubuntu 22.04, which has the same nginx, but not its Lua module.
+	if suite == "bullseye" {
+		return r
+	}
+	r.Offered = append(r.Offered, "nginx-light", "libnginx-mod-http-lua", "wireguard-go")
 	if suite != Bookworm {
 		r.Offered = append(r.Offered, "docker-cli")
 	}

@@ -147,6 +147,7 @@ func platformStages(c catalog) (all []stage) {
 	all = append(all,
 		realStage("newest-Engine", c, "TestEngine", newestPlatform),
 		realStage("newest-Nginx", c, "TestNginx", newestPlatform),
+		realStage("oldest-Setup", c, "TestSetup", "-hosts.suite=bullseye"),
 		realStage("cloud-init", c, "TestCloudInit", "-vm.suite=trixie", ".ci/install vm"))
 	for n, s := range all {
 		// These tests run the tests of other packages on a host.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"strings"
@@ -35,7 +36,8 @@ func setupCommand(e cli.Env) *cobra.Command {
 		Long: `setup turns Debian or Ubuntu servers into a cluster. It logs in as root or uses
 sudo, and checks every host before it changes any. It installs Docker, nginx and
 this version of supervisord, opens the ports in ufw or firewalld, and joins the
-hosts on their private network if they have one.
+hosts on their private network if they have one. Finally, it connects to port 80
+of each host.
 
 To add a host, list it with the others. Hosts with an older version are upgraded
 one at a time, and setup stops at the first host that is not healthy. After a
@@ -54,7 +56,7 @@ setup uses the hosts of that context.`,
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the checks and the plan, and change nothing")
 	c.Flags().BoolVar(&f.wireguard, "wireguard", false, "connect the hosts through WireGuard")
 	c.Flags().StringVar(&f.network, "network", "", "subnet of the hosts' cluster addresses, such as 10.0.0.0/24")
-	c.Flags().StringVar(&f.from, "from", "", "directory with the files of make release, for hosts that cannot run this binary")
+	c.Flags().StringVar(&f.from, "from", "", "directory with the files of make release, or a Linux binary, for hosts that cannot run this binary")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "replace nginx's sites, or another build of this version, without asking")
 	cli.RegisterTimeout(c, &f.timeout, 5*time.Minute)
 	c.Flags().Lookup("timeout").Usage = "how long to wait for each host to become healthy, or 0 for no limit"
@@ -110,6 +112,10 @@ func (f *setupFlags) run(ctx context.Context, urls []string) (err error) {
 			failures = append(failures, &setup.Failure{URL: a.String(), Cause: failed, Next: "fix the cause on the host"})
 		}
 		hosts = append(hosts, h)
+	}
+	if members := setup.Members(hosts); len(urls) == 0 && len(members) > 0 {
+		// The context may still list hosts that were removed.
+		hosts, failures = members, nil
 	}
 	if len(failures) > 0 {
 		return f.reject(failures)
@@ -186,7 +192,28 @@ func (f *setupFlags) apply(ctx context.Context, plan *setup.Plan, saved remote.C
 		return err
 	}
 	report.Cluster = next.Cluster
+	warnings, err := f.visit(ctx, plan.Hosts)
+	if err != nil {
+		return err
+	}
+	report.Warnings = append(report.Warnings, warnings...)
 	return f.Print(report, func(s console.Screen) { report.printResult(s, plan.First.HasProject) })
+}
+
+// visit returns warnings about what the visitors of the hosts get.
+func (f *setupFlags) visit(ctx context.Context, hosts []*setup.Host) (all []string, err error) {
+	for _, h := range hosts {
+		address, err := remote.Parse(h.URL)
+		if err != nil {
+			return nil, err
+		}
+		warnings, err := setup.Visit(ctx, h, remote.Hostname(ctx, address, f.Environ), (&net.Dialer{}).DialContext)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, warnings...)
+	}
+	return all, nil
 }
 
 func (f *setupFlags) renewHelpers(ctx context.Context, h *setup.Host) (api.HelperRenewal, error) {

@@ -53,6 +53,9 @@ func setupAddresses(urls []string, saved remote.Context) (all []remote.Address, 
 		return nil, fmt.Errorf("expected at least one ssh://USER@HOST, because context %s does not exist", saved.Name)
 	}
 	for _, url := range urls {
+		if !strings.Contains(url, "://") {
+			url = "ssh://" + url
+		}
 		a, err := remote.Parse(url)
 		if err != nil {
 			return nil, err

@@ -95,7 +95,7 @@ func firewalld(ctx context.Context, run Run, ports []int) (commands []string) {
 	// If Docker started before firewalld, its networks are not registered and
 	// containers cannot reach anything outside their host.
 	if _, err := run(ctx, "firewall-cmd", "--get-zone-of-interface=docker0"); err != nil {
-		commands = append(commands, "systemctl restart docker")
+		commands = append(commands, "systemctl restart docker   # this stops the containers, so drain a host that serves first")
 	}
 	return commands
 }

@@ -46,6 +46,8 @@ func Parse(text string) (Address, error) {
 	case u.Scheme != "ssh", !hostPattern.MatchString(a.Host), u.RawQuery != "", u.Fragment != "",
 		u.User != nil && !userPattern.MatchString(a.User), a.Port != "" && (err != nil || port == 0):
 		return Address{}, fmt.Errorf("url %q: %s", text, form)
+	case strings.Contains(a.Host, ":") && !strings.HasPrefix(u.Host, "["):
+		return Address{}, fmt.Errorf("url %q: put an IPv6 address in brackets, as in ssh://root@[2001:db8::1]", text)
 	case a.Socket != "" && !socketPattern.MatchString(a.Socket):
 		return Address{}, fmt.Errorf("url %q: the path of the socket may contain only letters, digits, dots, dashes and underscores", text)
 	}

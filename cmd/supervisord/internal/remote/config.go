@@ -46,3 +46,8 @@ func (d *Dialer) Current() (a Address, hostname string) {
 	a = d.hosts[d.current]
 	return a, cmp.Or(d.configs[a]["hostname"], a.Host)
 }
+
+// Hostname returns the name that ssh connects to for an address, which may be an alias in the user's configuration.
+func Hostname(ctx context.Context, a Address, environ []string) string {
+	return cmp.Or(readConfig(ctx, a, environ)["hostname"], a.Host)
+}

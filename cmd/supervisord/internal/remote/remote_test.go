@@ -31,7 +31,7 @@ func TestParse(t *testing.T) {
 	}
 	for _, text := range []string{
 		"web1", "ssh://", "ssh:web1", "https://web1", "ssh://-oOption", "ssh://-l@web1", "ssh://@web1", "ssh://web1:0", "ssh://web1:70000",
-		"ssh://web1/a;b", "ssh://web1/a%20b", "ssh://web1?x=1", "ssh://deploy:hunter2@web1", "ssh://deploy:hunter2@web1:x",
+		"ssh://deploy@::1", "ssh://web1/a;b", "ssh://web1/a%20b", "ssh://web1?x=1", "ssh://deploy:hunter2@web1", "ssh://deploy:hunter2@web1:x",
 	} {
 		if _, err := Parse(text); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v", text, err)

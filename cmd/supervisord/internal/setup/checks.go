@@ -86,13 +86,17 @@ func (p *Plan) checkDisk(h *Host) {
 }
 
 func (p *Plan) checkNewHost(h *Host) {
+	if h.LightNginx {
+		p.fail(h, "nginx lacks the modules limit_req, limit_conn, geo and split_clients", "run apt-get install nginx-core")
+	}
 	if h.SnapDocker {
 		p.fail(h, "Docker is a snap, which cannot mount the daemon's files", "save its volumes, and run snap remove docker")
 	}
 	for _, l := range slices.Compact(slices.Clone(h.Listeners)) {
 		needed := l.Port == "80" || l.Port == "443" || !p.alone()
 		if needed && l.Program != "nginx" {
-			p.fail(h, l.Program+" listens on port "+l.Port, "stop that program; for an application that docker compose runs, see supervisord adopt")
+			p.fail(h, l.Program+" listens on port "+l.Port, "stop that program so that it stays off after a reboot, as with "+
+				"systemctl disable --now "+l.Program+"; for an application that docker compose runs, see supervisord adopt")
 		}
 	}
 	if skew := (h.Ahead - p.First.Ahead).Abs(); skew > maxSkew && p.First.Supported {

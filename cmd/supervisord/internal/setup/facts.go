@@ -41,6 +41,9 @@ type Facts struct {
 
 	// OwnNginx reports whether the user maintains an nginx.conf that includes the daemon's files.
 	OwnNginx bool
+	// LightNginx reports whether nginx lacks modules that the sites need. LuaAvailable is set if it lacks the Lua
+	// module, although the package can be installed.
+	LightNginx, LuaAvailable bool
 	// Sites lists the files with sites that nginx would stop serving.
 	Sites []string
 
@@ -121,6 +124,7 @@ func (f *Facts) set(name, value string, now time.Time) (err error) {
 	flags := map[string]*bool{
 		"supported": &f.Supported, "snap": &f.SnapDocker, "own-nginx": &f.OwnNginx, "packaged": &f.Packaged,
 		"unfinished": &f.Unfinished, "project": &f.HasProject, "root-socket": &f.RootSocket, "active": &f.Active,
+		"light-nginx": &f.LightNginx, "lua-available": &f.LuaAvailable,
 	}
 	if flag, ok := flags[name]; ok {
 		*flag = true

@@ -18,7 +18,7 @@ import (
 type Source struct {
 	// Self is the path of the client's binary, and Platform its "OS/ARCH".
 	Self, Platform string
-	// Dir has the files of make release. It may be empty.
+	// Dir has the files of make release, or is a binary for Linux. It may be empty.
 	Dir string
 }
 
@@ -50,7 +50,8 @@ func (s Source) Load(p *Plan) (Files, []*Failure) {
 			files[kindOf(h)], err = compress(data)
 		}
 		if err != nil {
-			failures = append(failures, &Failure{URL: h.URL, Cause: err, Next: "run make release in the source of " + p.Version + ", and pass its dist directory with --from"})
+			failures = append(failures, &Failure{URL: h.URL, Cause: err, Next: "run make release in the source of " + p.Version +
+				", and pass its dist directory with --from; or pass the binary of GOOS=linux GOARCH=" + h.Architecture + " make build"})
 		}
 	}
 	return files, failures
@@ -68,7 +69,11 @@ func compress(data []byte) (file, error) {
 }
 
 func (s Source) read(kind fileKind, version string) ([]byte, error) {
-	switch {
+	info, err := os.Stat(s.Dir)
+	switch isBinary := err == nil && info.Mode().IsRegular(); {
+	case isBinary && !kind.packaged:
+		// The host checks the version, and fails to run a binary for another platform.
+		return os.ReadFile(s.Dir)
 	case s.Dir != "" && kind.packaged:
 		// The package's name has the commit's time, so the host checks its version.
 		return s.readVerified("supervisord_*_" + kind.architecture + ".deb")

@@ -39,3 +39,13 @@ func TestOtherPlatformsGetVerifiedReleaseFiles(t *testing.T) {
 		t.Errorf("with a damaged package: %v", failures)
 	}
 }
+
+func TestPlainBinaryNeedsNoRelease(t *testing.T) {
+	dir := t.TempDir()
+	testenv.WriteFiles(t, dir, map[string]string{"supervisord": "binary"})
+	hosts := bare(1)
+	files, failures := Source{Dir: dir + "/supervisord", Platform: "darwin/arm64"}.Load(Decide(hosts, Options{Version: current}))
+	if files[kindOf(hosts[0])].checksum != fmt.Sprintf("%x", sha256.Sum256([]byte("binary"))) {
+		t.Errorf("the host does not get the binary: %v", failures)
+	}
+}

@@ -51,6 +51,7 @@ inspect() {
 	echo "packages $(has curl || echo curl)$(missing_packages)"
 	if [ -e /snap/bin/docker ]; then echo snap; fi
 	inspect_network
+	inspect_modules
 	inspect_nginx
 	inspect_daemon
 	inspect_access
@@ -79,6 +80,19 @@ inspect_network() {
 		$1 == "PublicKey" { key = $3 }
 		$1 == "Endpoint" { endpoint = $3 }
 		$1 == "AllowedIPs" { print "peer", key, endpoint, $3 }' $tunnel.conf
+}
+
+has_lua() { [ -e /usr/lib/nginx/modules/ngx_http_lua_module.so ] || nginx -V 2>&1 | grep -q lua; }
+
+report_site() {
+	! has nginx || has_lua || echo no-lua
+	if ss -Hltnp 'sport = :80' | grep -q '"nginx"'; then echo http; fi
+}
+
+inspect_modules() {
+	has nginx || return 0
+	if nginx -V 2>&1 | grep -q without-http_limit_req_module; then echo light-nginx; fi
+	if ! has_lua && apt-get --simulate --no-remove install libnginx-mod-http-lua >/dev/null 2>&1; then echo lua-available; fi
 }
 
 inspect_nginx() {

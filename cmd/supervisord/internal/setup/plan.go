@@ -95,6 +95,26 @@ func (p *Plan) findCluster() {
 	}
 }
 
+// Members returns the hosts that belong to the cluster, if those are all of its permanent hosts. A host that
+// could not be inspected is nil.
+func Members(hosts []*Host) (members []*Host) {
+	first := slices.IndexFunc(hosts, func(h *Host) bool { return h != nil && h.established() && h.Status != nil && h.Status.Connected })
+	if first < 0 {
+		return nil
+	}
+	missing := slices.DeleteFunc(slices.Clone(hosts[first].Status.Hosts), func(member api.Host) bool { return member.Pool })
+	for _, h := range hosts {
+		at := slices.IndexFunc(missing, func(member api.Host) bool { return h != nil && h.Name == member.Name })
+		if at >= 0 && h.Cluster == hosts[first].Cluster {
+			members, missing = append(members, h), slices.Delete(missing, at, at+1)
+		}
+	}
+	if len(missing) > 0 {
+		return nil
+	}
+	return members
+}
+
 func (p *Plan) where(is func(*Host) bool) []*Host {
 	return slices.DeleteFunc(slices.Clone(p.Hosts), func(h *Host) bool { return !is(h) })
 }
@@ -114,7 +134,7 @@ func (p *Plan) changesAddresses() bool {
 // installs reports whether a host needs the binary or a restart.
 func (p *Plan) installs(h *Host) bool {
 	current := sameVersion(h.running(), p.Version) && sameVersion(h.Version, p.Version)
-	return h.Status == nil || !current || h.Unfinished || h.RootSocket
+	return h.Status == nil || !current || h.Unfinished || h.RootSocket || (h.LuaAvailable && !h.OwnNginx)
 }
 
 // upgrades reports whether the installation restarts a daemon that the cluster relies on.

@@ -77,6 +77,7 @@ func TestPlans(t *testing.T) {
 		"unhealthy host first":   {3, func(h []*Host, _ *Options) { form(h, "0.9.0")[2].Status.Connected = false }, "upgrade h3, upgrade h2, upgrade h1"},
 		"stopped daemon first":   {3, func(h []*Host, _ *Options) { form(h, "0.9.0")[2].Status = nil }, "install h3, upgrade h2, upgrade h1"},
 		"binary without restart": {2, func(h []*Host, _ *Options) { form(h, current)[1].Status.Version = "0.9.0" }, "upgrade h2"},
+		"Lua was not installed":  {2, func(h []*Host, _ *Options) { form(h, current)[1].LuaAvailable = true }, "upgrade h2"},
 		"move to a private network": {2, func(h []*Host, o *Options) {
 			form(h, current)
 			o.Network = netip.MustParsePrefix("10.0.0.0/24")
@@ -104,6 +105,7 @@ func TestFailedCheckPreventsAllSteps(t *testing.T) {
 		"clock is 1h0m0s away":       func(h []*Host) { h[1].Ahead = -time.Hour },
 		"reports no status":          func(h []*Host) { h[1].Active = true },
 		"is a snap":                  func(h []*Host) { h[1].SnapDocker = true },
+		"lacks the modules":          func(h []*Host) { h[1].LightNginx = true },
 		"another program":            func(h []*Host) { h[1].Foreign = "/usr/local/bin/supervisord" },
 		"newer than this client":     func(h []*Host) { h[1].Version = "v1.0.0-rc.1" },
 		"another cluster":            func(h []*Host) { form(h, current)[1].Cluster = "c2" },
@@ -191,5 +193,18 @@ func TestOnlyInternetAddressesArePublic(t *testing.T) {
 		if got := Decide(form(hosts, current), Options{Version: current}).Public(); got != want {
 			t.Errorf("%s0/24: got %t", network, got)
 		}
+	}
+}
+
+func TestContextMayListRemovedHosts(t *testing.T) {
+	hosts := bare(3)
+	form(hosts[:2], current)
+	for name, listed := range map[string][]*Host{"reset": hosts, "gone": {nil, hosts[0], hosts[1]}} {
+		if got := Members(listed); !slices.Equal(got, hosts[:2]) {
+			t.Errorf("with a removed host that is %s: %d members, want 2", name, len(got))
+		}
+	}
+	if got := Members([]*Host{hosts[0], nil}); got != nil {
+		t.Errorf("%d members, although one could not be inspected", len(got))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -128,6 +129,29 @@ func (r *Runner) openFirewall(ctx context.Context, h *Host) error {
 	return h.change(ctx, "open_"+h.Firewall, variables{"ports": strings.Join(r.Plan.publicPorts(h), " "), "sources": strings.Join(sources, " ")})
 }
 
+// closeFirewall removes the rules for former members. It must follow all moves to other addresses.
+func (r *Runner) closeFirewall(ctx context.Context, h *Host) error {
+	if h.Firewall != "ufw" {
+		// The rules of firewalld have no comment that tells them from the user's.
+		return nil
+	}
+	status, err := query[api.Status](ctx, h, "report_status", nil)
+	if err != nil {
+		return err
+	}
+	var members []string
+	for _, peer := range r.Plan.peersOf(h) {
+		members = append(members, peer.Addr().String())
+	}
+	for _, member := range status.Hosts {
+		if peer, err := netip.ParseAddrPort(member.Peer); err == nil {
+			members = append(members, peer.Addr().String())
+		}
+		members = append(members, member.Address)
+	}
+	return h.change(ctx, "close_ufw", variables{"members": strings.Join(members, " ")})
+}
+
 func (r *Runner) install(ctx context.Context, h *Host) error {
 	v := variables{"flags": "", "copy_state": ""}
 	// Otherwise init or join starts the daemon.
@@ -172,6 +196,9 @@ func (r *Runner) confirm(ctx context.Context, h *Host) error {
 		return errors.Join(checkVersion(status, r.Plan.Version), checkHost(status), checkClosed(status))
 	})
 	if err != nil {
+		return err
+	}
+	if err := r.closeFirewall(ctx, h); err != nil {
 		return err
 	}
 	var peers []string

@@ -151,3 +151,30 @@ func TestInspectionPrintsAnEditedBaselineOnOneLine(t *testing.T) {
 		t.Errorf("got %q", out)
 	}
 }
+
+func TestUFWLosesOnlyOurRulesForFormerMembers(t *testing.T) {
+	out := runFunction(t, "close_ufw", variables{"members": "10.0.0.2 10.0.0.30"}, map[string]string{
+		"bin/ufw": `[ $1 = show ] || exec echo "$*"
+			echo "Added user rules (see 'ufw status' for running firewall):"
+			echo "ufw allow 443/tcp comment 'supervisord'"
+			echo "ufw allow from 10.0.0.2 proto tcp comment 'supervisord'"
+			echo "ufw allow from 10.0.0.3 proto tcp comment 'supervisord'"
+			echo "ufw allow from 10.0.0.4 proto tcp comment 'office'"
+			echo "ufw allow from 10.0.0.5 proto tcp"`,
+	})
+	if want := "delete allow proto tcp from 10.0.0.3"; out != want {
+		t.Errorf("ran %q, want %q", out, want)
+	}
+}
+
+func TestTunnelFitsTheInternetAndKeepsTheUsersMTU(t *testing.T) {
+	// The loopback interface stands for an uplink with jumbo frames.
+	files := map[string]string{"bin/ip": `echo "$4 dev lo src x"`}
+	if got := runFunction(t, "tunnel_mtu", nil, files); got != "1420" {
+		t.Errorf("MTU %s, want 1420", got)
+	}
+	files["etc/wireguard/supervisord.conf"] = "[Interface]\nMTU = 1380\n"
+	if got := runFunction(t, "tunnel_mtu", nil, files); got != "1380" {
+		t.Errorf("MTU %s, want the user's 1380", got)
+	}
+}

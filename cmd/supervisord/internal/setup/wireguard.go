@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/hostaddr"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -124,9 +125,17 @@ func (r *Runner) testTunnel(ctx context.Context, h *Host) error {
 		for _, other := range r.Plan.Hosts {
 			_, latest, found := strings.Cut(out, r.keys[other]+"\t")
 			if other != h && (!found || strings.HasPrefix(latest, "0")) {
-				return fmt.Errorf("no handshake with %s at %s", other.Name, other.Outbound)
+				return noHandshake(h, other)
 			}
 		}
 		return nil
 	})
+}
+
+func noHandshake(h, other *Host) error {
+	err := fmt.Errorf("no handshake with %s at %s", other.Name, other.Outbound)
+	if !hostaddr.IsPublic(h.Outbound) && !hostaddr.IsPublic(other.Outbound) {
+		return fmt.Errorf("%w; both hosts have only private addresses, and the tunnel cannot connect two hosts behind separate NATs", err)
+	}
+	return err
 }

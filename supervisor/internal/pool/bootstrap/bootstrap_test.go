@@ -180,7 +180,7 @@ func TestMachineWaitsForAptAndInstallsOnlyMissingPackages(t *testing.T) {
 	if out, err := b.run(time.Minute); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}
-	if calls := b.read("calls"); strings.Count(calls, " install nginx-light\n") != 2 {
+	if calls := b.read("calls"); strings.Count(calls, " install nginx\n") != 2 {
 		t.Errorf("want two attempts to install only nginx:\n%s", calls)
 	}
 }
