@@ -103,6 +103,7 @@ func mayImport() map[string][]string {
 			"internal/durable", "supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state",
 		},
 		"supervisor/telemetry": {
+			"supervisor/internal/containers/depends",
 			"supervisor/internal/ingress/routestats",
 			"autoscale", "lbconfig/accesslog", "supervisor/capacity", "supervisor/exchange", "supervisor/history",
 			"supervisor/plan", "supervisor/problems", "supervisor/internal/ingress/served", "supervisor/state", "supervisor/tick",
@@ -151,6 +152,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/health": {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
 		"supervisor/agent": {
+			"supervisor/internal/containers/depends",
 			"supervisor/internal/containers/hooks", "supervisor/internal/containers/priority", "internal/excerpt",
 			"internal/ctxtime", "lbconfig", "supervisor/internal/redact", "supervisor/state", "supervisor/tick",
 		},
@@ -160,6 +162,7 @@ func mayImport() map[string][]string {
 		},
 		"supervisor/internal/containers/outdated": {"supervisor/state", "supervisor/tick"},
 		"supervisor/engine/relays": {
+			"internal/portfilter",
 			"internal/ctxtime", "supervisor/internal/containers/outdated",
 			"internal/helper/selfimage", "internal/helper/vip", "supervisor/engine", "supervisor/engine/internal/helper",
 			"supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state",
@@ -224,6 +227,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/pool/hetzner": {"internal/ctxtime", "internal/textfile", "supervisor/internal/pool", "supervisor/state"},
 		"supervisor/internal/pool/program": {"supervisor/internal/hook", "supervisor/internal/redact"},
 		"supervisor/internal/ingress/publish": {
+			"supervisor/internal/ingress/imagefiles",
 			"internal/ctxtime", "internal/excerpt", "supervisor/internal/follow", "supervisor/internal/hook",
 			"supervisor/internal/ingress/dnszone", "supervisor/problems", "supervisor/state",
 		},
@@ -308,6 +312,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/imagefiles":           {"supervisor/state", "lbconfig"},
 		"supervisor/internal/ingress/imagefiles/copier":    {"supervisor/tick", "supervisor/state", "supervisor/internal/ingress/imagefiles", "supervisor/internal/follow", "lbconfig", "internal/excerpt", "internal/ctxtime"},
 		"supervisor/internal/ingress/imagefiles/filestore": {"supervisor/internal/ingress/imagefiles", "internal/durable", "internal/diskspace"},
+		"supervisor/internal/borrow":                       {"supervisor/tick", "supervisor/state", "supervisor/peer", "internal/ctxtime"},
 		"supervisor/internal/ingress/callback":             nil,
 		"supervisor/internal/ingress/gauge": {
 			"autoscale", "lbconfig", "supervisor/internal/ingress/callback", "supervisor/peer", "supervisor/sample", "supervisor/state",
@@ -348,6 +353,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
+			"supervisor/internal/borrow",
 			"supervisor/internal/ingress/imagefiles/copier",
 			"supervisor/internal/follow",
 			"supervisor/internal/containers/outdated",

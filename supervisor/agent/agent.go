@@ -105,6 +105,8 @@ type Options struct {
 	// Ping checks whether another host's daemon is reachable. It is nil if
 	// there are no other hosts.
 	Ping func(ctx context.Context, h state.Host) error
+	// HostGrace is how long a host may be silent before the leader declares it lost.
+	HostGrace time.Duration
 	// Dial checks that an instance on another host is reachable by connecting
 	// and disconnecting. If it is nil, TCP is used.
 	Dial func(ctx context.Context, address string) error
@@ -142,7 +144,8 @@ type Agent struct {
 	// interrupted is the set of the instance names whose last launch has met an outage of Docker.
 	interrupted sync.Map
 	// reach tracks which instances on other hosts are unreachable.
-	reach *reacher
+	reach   *reacher
+	fitness fitness
 	// suspects holds the instances to check ahead of schedule.
 	suspects suspicions
 	outage   outage
@@ -177,12 +180,15 @@ func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.watch(ctx) })
 	g.Go(func() error {
-		if err := a.connect(ctx); err != nil {
+		if err := a.await(ctx, func() bool { return a.cutOff() == nil || a.hasBorrowed() }); err != nil {
 			return err
 		}
 		g.Go(func() error { return newRouter(a).run(ctx) })
 		if a.Ping != nil {
 			g.Go(func() error { return a.reach.run(ctx, a) })
+		}
+		if err := a.await(ctx, func() bool { return a.cutOff() == nil }); err != nil {
+			return err
 		}
 		g.Go(func() error { return withoutEngine{a, map[string]int{}}.run(ctx) })
 		g.Go(func() error { return a.reportOOMs(ctx) })
@@ -191,14 +197,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// connect waits until the state can be trusted for the first time. Until then
+// await waits until the state can be trusted for the first time. Until then
 // it may be as old as this host's last snapshot, and must not be applied to
 // nginx or any container.
-func (a *Agent) connect(ctx context.Context) error {
-	if a.Connected == nil {
-		return nil
-	}
-	for !a.Connected() {
+func (a *Agent) await(ctx context.Context, isTrusted func() bool) error {
+	for !isTrusted() {
 		_, changed := a.Replica.Current()
 		select {
 		case <-ctx.Done():

@@ -52,7 +52,7 @@ func (r *reacher) run(ctx context.Context, a *Agent) error {
 		case <-next:
 			next = tick.Next(reachEvery)
 		}
-		c, _ := a.Replica.Current()
+		c, _, _ := a.routingState()
 		r.look(ctx, a, routedElsewhere(c, a.Host))
 	}
 }
@@ -77,7 +77,7 @@ func routedElsewhere(c state.Cluster, host string) map[string][]string {
 // look pings every host once, and dials the instances of the hosts that do not
 // respond.
 func (r *reacher) look(ctx context.Context, a *Agent, at map[string][]string) {
-	c, _ := a.Replica.Current()
+	c, _, _ := a.routingState()
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	suspects := []string{}
@@ -183,7 +183,7 @@ func refused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH)
 }
 
-// reachable returns cfg without the unreachable servers. If all servers of a
+// reachable returns cfg with the unreachable servers set aside. If all servers of a
 // site are unreachable, they are all retained, because this host is then more
 // likely to be at fault. A reachable reserve serves instead, also if the site has no servers.
 func (r *reacher) reachable(cfg lbconfig.Config) lbconfig.Config {
@@ -196,12 +196,19 @@ func (r *reacher) reachable(cfg lbconfig.Config) lbconfig.Config {
 	cfg.Sites = slices.Clone(cfg.Sites)
 	for n, site := range cfg.Sites {
 		cfg.Sites[n].Reserve = slices.DeleteFunc(slices.Clone(site.Reserve), func(s lbconfig.Server) bool { return r.out[s.Address] })
-		left := slices.DeleteFunc(slices.Clone(site.Servers), func(s lbconfig.Server) bool { return r.out[s.Address] })
+		var left, out []lbconfig.Server
+		for _, s := range site.Servers {
+			if r.out[s.Address] {
+				out = append(out, s)
+			} else {
+				left = append(left, s)
+			}
+		}
+		if len(left) == 0 {
+			left, cfg.Sites[n].Reserve = cfg.Sites[n].Reserve, nil
+		}
 		if len(left) > 0 {
-			cfg.Sites[n].Servers = left
-		} else if hasReserve(cfg.Sites[n]) {
-			cfg.Sites[n].Servers = cfg.Sites[n].Reserve
-			cfg.Sites[n].Reserve = nil
+			cfg.Sites[n].Servers, cfg.Sites[n].Unreachable = left, out
 		}
 	}
 	return cfg

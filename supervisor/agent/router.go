@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -29,6 +31,8 @@ type router struct {
 	// failing is when updates started failing, or zero while they succeed.
 	failing time.Time
 	leavers leavers
+	// borrowed is set while the state is another member's. No report can be committed then.
+	borrowed bool
 }
 
 // Detours changes the routes that follow from the state.
@@ -55,7 +59,8 @@ func (r *router) run(ctx context.Context) error {
 		copied = r.ImageFiles.Changed()
 	}
 	for {
-		c, changed := r.Replica.Current()
+		c, changed, borrowed := r.routingState()
+		r.borrowed = borrowed
 		wait := recheck
 		if c.ID != "" && (r.known || !predatesJoin(c, r.Host)) {
 			var err error
@@ -104,7 +109,7 @@ func (r *router) failed(ctx context.Context, c state.Cluster, why error) error {
 	}
 	const longest = 1000
 	text := excerpt.Head(redact.Of(c).Text(why.Error()), longest)
-	return errors.Join(why, r.report(ctx, state.ConfirmRoutes{Host: r.Host, Error: text, Rejected: h.RejectedSites}))
+	return errors.Join(why, r.reportRoutes(ctx, h, state.ConfirmRoutes{Host: r.Host, Error: text, Rejected: h.RejectedSites}))
 }
 
 // minReloadInterval is the minimum time between reloads that only add servers. The first
@@ -117,7 +122,11 @@ const minReloadInterval = 500 * time.Millisecond
 // changes.
 func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait time.Duration, err error) {
 	sites, next := Sites(c, r.Listen, r.Status, r.Now())
-	sites = withLastResorts(sites, c, r.reach.unreachable())
+	unreachable := r.reach.unreachable()
+	sites = withLastResorts(sites, c, unreachable)
+	unfit, untilUnfit := r.fitness.update(unserved(c, sites, r.Host, unreachable), r.HostGrace+lossMargin)
+	sites.Unfit = unfit
+	sites = r.withStranded(sites, c, unreachable)
 	sites = withZone(withoutForeignLoopback(sites, c, r.Host), c, r.Host)
 	sites, joined := withJoining(sites, c, r.Host, r.Now())
 	if site, ok := c.Spec.StatusSite(r.Pages); ok {
@@ -130,7 +139,7 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		cfg = r.Detours.Adjust(cfg)
 	}
 	cfg, r.leavers = r.leavers.update(c, r.applied, cfg, time.Now())
-	wait = recheck
+	wait = min(recheck, cmp.Or(untilUnfit, recheck))
 	for _, at := range []time.Time{next, joined} {
 		if !at.IsZero() {
 			wait = min(wait, max(time.Millisecond, at.Sub(r.Now())))
@@ -152,8 +161,32 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		r.known = true
 		r.rejected = redact.Rejections(c, out.Rejected)
 	}
-	err = r.confirm(ctx, c, files)
+	if err = r.confirm(ctx, c, files); errors.Is(err, errPartitioned) {
+		return r.leavers.wait(min(wait, retryAfter)), nil
+	}
 	return r.leavers.wait(wait), err
+}
+
+// errPartitioned means that a report was not committed because this host does not reach the leader.
+var errPartitioned = errors.New("the leader is unreachable")
+
+// lostReportTimeout is the timeout for the report of a lost host, whose routes must not wait for the leader.
+const lostReportTimeout = 500 * time.Millisecond
+
+// reportRoutes commits a report on nginx.
+func (r *router) reportRoutes(ctx context.Context, h state.Host, cmd state.ConfirmRoutes) error {
+	if r.borrowed {
+		return errPartitioned
+	}
+	if !h.IsLost() {
+		return r.report(ctx, cmd)
+	}
+	ctx, cancel := context.WithTimeout(ctx, lostReportTimeout)
+	defer cancel()
+	if err := r.report(ctx, cmd); err != nil {
+		return fmt.Errorf("%w: %w", errPartitioned, err)
+	}
+	return nil
 }
 
 // confirm records that nginx serves the state's sites, if that is awaited.
@@ -168,7 +201,7 @@ func (r *router) confirm(ctx context.Context, c state.Cluster, files map[string]
 	if !due && recorded {
 		return nil
 	}
-	return r.report(ctx, state.ConfirmRoutes{Host: r.Host, Index: index, Rejected: r.rejected, Files: files})
+	return r.reportRoutes(ctx, h, state.ConfirmRoutes{Host: r.Host, Index: index, Rejected: r.rejected, Files: files})
 }
 
 // onlyAddsServers reports whether now differs from was only by additional servers

@@ -36,10 +36,10 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 			}
 		}
 		scale, _ := c.Scales.Get(name)
-		cfg.Sites = append(cfg.Sites, lbconfig.Site{
+		cfg.Sites = append(cfg.Sites, withWorkingLinks(c, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
 			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(lists[s.Project], s.Ingress), Reserve: reserveOf(c, s),
-		})
+		}))
 	}
 	return cfg, next
 }

@@ -56,3 +56,14 @@ func (p *Reporter) limitsExceeded() (all []check) {
 	}
 	return all
 }
+
+// fitness returns a failed check while nginx fails the health checks of load balancers.
+func (p *Reporter) fitness() []check {
+	if p.WhyUnfit == nil {
+		return nil
+	}
+	if why := p.WhyUnfit(); why != "" {
+		return []check{{"cannot_serve", func(context.Context) (string, string) { return exchange.Unhealthy, why }}}
+	}
+	return nil
+}

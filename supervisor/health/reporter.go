@@ -76,6 +76,8 @@ type Options struct {
 	// DropsLargePackets tests the network path to another daemon. It is nil if
 	// there are no other hosts.
 	DropsLargePackets func(ctx context.Context, address string) bool
+	// WhyUnfit returns why this host cannot serve what the other hosts can, or "". It may be nil.
+	WhyUnfit func() string
 	// RecoveryFailures maps each service that this host could not recover to the
 	// reason. It may be nil.
 	RecoveryFailures func() map[string]string
@@ -175,6 +177,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 		{"raft", p.quorum},
 	}, p.databases()...)
 	checks = append(checks, p.nginxLimits()...)
+	checks = append(checks, p.fitness()...)
 	checks = append(checks, p.untrustedProxy()...)
 	checks = append(checks, p.earlyHints()...)
 	checks = append(checks, p.limitsExceeded()...)

@@ -31,6 +31,17 @@ func (n *Network) Traffic() []Traffic {
 	return slices.Clone(n.traffic)
 }
 
+// Unreachable returns the sorted services of which this host's containers have reached no instance for a while.
+func (n *Network) Unreachable() (services []string) {
+	for _, t := range n.Traffic() {
+		if t.Service != "" && t.Problem != "" && !reaches(t.Endpoints) {
+			services = append(services, t.Service)
+		}
+	}
+	slices.Sort(services)
+	return services
+}
+
 // measureEvery is the interval between polls of the relays' metrics.
 const measureEvery = 2 * time.Second
 

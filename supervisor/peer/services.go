@@ -41,6 +41,8 @@ type Services struct {
 	Registry     Registry
 	Gauge        Gauge
 	LongRequests LongRequests
+	// Lender may be nil.
+	Lender Lender
 }
 
 // Log is the Raft log.

@@ -28,6 +28,8 @@ const (
 	UntrustedProxy Key = "untrusted_proxy"
 	// EarlyHints means that a service sends the status 103, which this nginx cannot pass on over HTTP/2.
 	EarlyHints Key = "early_hints"
+	// CannotServe means that a host reaches no instance of the sites that other hosts serve.
+	CannotServe Key = "cannot_serve"
 	// LimitExceeded means that nginx has recently failed a request for its size or its duration.
 	LimitExceeded Key = "limit_exceeded"
 	// PathMTU means that the network to other hosts drops full-size packets.
@@ -247,7 +249,8 @@ func (v View) linkHint(host string) string {
 	if !v.Connected || slices.ContainsFunc(slices.Collect(v.Cluster.Hosts.Values()), justLost) {
 		return check
 	}
-	return check + "; if the firewall of " + host + " was started, reloaded or flushed after Docker, run there: systemctl restart docker"
+	return check + "; if the firewall of " + host + " was started, reloaded or flushed after Docker, run supervisord hosts drain " + host +
+		", then systemctl restart docker there, and then supervisord hosts resume " + host
 }
 
 // datagrams returns a problem for each UDP port that a host cannot reach,
@@ -295,11 +298,15 @@ func (v View) checks(before []Problem) (all []Problem) {
 }
 
 // predatesReadiness reports whether a database's check started failing while the instance
-// was starting, and may not have been repeated since the instance became ready.
+// was starting, and may not have been repeated since the instance became ready, or is of a standby that is not ready.
 func (v View) predatesReadiness(c Check) bool {
 	const reportLag = 15 * time.Second
 	name, isDatabase := strings.CutPrefix(c.Name, "database:")
 	for i := range v.Cluster.Instances.Values() {
+		if isDatabase && i.Name == name && i.Role == state.RoleStandby && i.Phase != state.Ready {
+			// StandbyNotReady reports it.
+			return true
+		}
 		if isDatabase && i.Name == name && i.Phase == state.Ready {
 			return !c.Since.IsZero() && c.Since.Before(i.PhaseAt) && v.Now.Sub(i.PhaseAt) < reportLag
 		}
@@ -333,6 +340,10 @@ func failed(host string, c Check) Problem {
 		p.Key = NginxDown
 		p.Summary = fmt.Sprintf("nginx on %s is not responding: %s", host, c.Detail)
 		p.Hint = "on " + host + ", run: systemctl status nginx"
+	case p.Key == CannotServe:
+		// The check names the sites, which may belong to other projects.
+		p.Summary = host + " cannot serve, because it reaches no instance; its /health fails"
+		p.Hint = "allow TCP between the hosts in every firewall"
 	case p.Key == NginxFull:
 		p.Summary = fmt.Sprintf("nginx on %s is refusing requests: %s", host, c.Detail)
 		p.Hint = "look for a service with a request backlog, or raise worker_connections and worker_rlimit_nofile in nginx.conf"

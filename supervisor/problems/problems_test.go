@@ -299,8 +299,12 @@ func TestFindProblems(t *testing.T) {
 			v.Receivers = map[string]problems.Failure{"ops": {Reason: "status 404"}}
 			raise(v, state.Alert{Key: "notification_failing", Subject: "receiver ops"})
 		}, []string{"warning receiver ops: ops is not receiving notifications: status 404"}},
-		{"the worst comes first", func(v *problems.View) { host(v, func(h *state.Host) { h.Lost = now }); unhealthy(v, 3) },
-			[]string{"error service web: all 3 instances of web are unhealthy: connection refused", "warning host b: host b is lost"}},
+		{"the worst comes first", func(v *problems.View) { line(v, state.BackupLine{Drill: failed}); unhealthy(v, 3) }, []string{
+			"error service web: all 3 instances of web are unhealthy: connection refused",
+			"warning backups of db: the last restore test of db failed: disk full",
+		}},
+		{"a lost host comes before the worst", func(v *problems.View) { host(v, func(h *state.Host) { h.Lost = now }); unhealthy(v, 3) },
+			[]string{"warning host b: host b is lost", "error service web: all 3 instances of web are unhealthy: connection refused"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			v := healthy()

@@ -16,6 +16,11 @@ func (f Facts) NginxDown() bool {
 	return slices.ContainsFunc(f.Checks, func(c Check) bool { return c.Name == "nginx" && c.Severity == state.SeverityError })
 }
 
+// CannotServe reports whether the host fails the health checks of load balancers.
+func (f Facts) CannotServe() bool {
+	return slices.ContainsFunc(f.Checks, func(c Check) bool { return Key(c.Name) == CannotServe })
+}
+
 func publicAddress(v View) []Problem {
 	p := v.Cluster.Publication
 	if v.Cluster.Spec.PublicAddress == nil {

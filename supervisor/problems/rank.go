@@ -3,6 +3,8 @@ package problems
 import (
 	"cmp"
 	"slices"
+
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // sortCausesFirst moves each cause ahead of its symptoms, even if a symptom is more severe. Problems
@@ -16,6 +18,9 @@ func (v View) sortCausesFirst(all []Problem) {
 		}
 	}
 	impact := func(p Problem) int {
+		if p.Key == HostLost && p.Severity != state.SeverityInfo {
+			return rank(state.SeverityError)
+		}
 		if symptom, ok := worst[p.Ref]; ok {
 			return min(symptom, rank(p.Severity))
 		}

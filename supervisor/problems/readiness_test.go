@@ -17,3 +17,14 @@ func TestACheckFromADatabasesStartIsNoProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestStartingStandbyIsNoDatabaseOutage(t *testing.T) {
+	facts := map[string]Facts{"a": {Checks: []Check{{Name: "database:db-2"}}}}
+	for phase, want := range map[state.Phase]int{state.Starting: 0, state.Ready: 1} {
+		c := state.New()
+		c.Instances = c.Instances.Put("db", state.Instance{Name: "db-2", Role: state.RoleStandby, Phase: phase})
+		if got := (View{Cluster: c, Host: "a", Facts: facts}).checks(nil); len(got) != want {
+			t.Errorf("%s: %v", phase, got)
+		}
+	}
+}

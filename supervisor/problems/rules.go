@@ -54,6 +54,7 @@ func rules() map[Key]Rule {
 		CannotSleep:     {For: 5 * time.Minute},
 		UntrustedProxy:  {For: 5 * time.Minute},
 		EarlyHints:      {},
+		CannotServe:     {},
 		LimitExceeded:   {},
 		PortsUnfiltered: {For: time.Minute},
 		PathMTU:         {},

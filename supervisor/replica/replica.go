@@ -23,6 +23,9 @@ type Replica struct {
 	broken error
 	failed chan struct{}
 	keys   *Keys
+	// borrowed is zero unless it is newer than cluster.
+	borrowed    state.Cluster
+	hasBorrowed bool
 }
 
 // New returns an empty Replica, which raftstore.Open fills.
@@ -106,7 +109,13 @@ func (r *Replica) set(c state.Cluster) {
 	} else {
 		r.clock.observe(c.Time)
 	}
-	r.cluster = c
+	if r.cluster = c; c.Index >= r.borrowed.Index {
+		r.borrowed = state.Cluster{}
+	}
+	r.notify()
+}
+
+func (r *Replica) notify() {
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
@@ -146,15 +155,24 @@ func (r *Replica) Snapshot() (io.WriterTo, error) {
 		return nil, err
 	}
 	c, _ := r.Current()
+	return r.snapshotOf(c), nil
+}
+
+func (r *Replica) snapshotOf(c state.Cluster) io.WriterTo {
 	if !c.SealsSpecs {
-		return c, nil
+		return c
 	}
-	return sealedSnapshot{c, r}, nil
+	return sealedSnapshot{c, r}
+}
+
+// read reads a snapshot.
+func (r *Replica) read(from io.Reader) (state.Cluster, error) {
+	return state.ReadSealed(from, func(c state.Cluster) (state.Cipher, error) { return r.cipher(c, c.SealKey) })
 }
 
 // Restore implements raftstore.Machine.
 func (r *Replica) Restore(from io.Reader) error {
-	c, err := state.ReadSealed(from, func(c state.Cluster) (state.Cipher, error) { return r.cipher(c, c.SealKey) })
+	c, err := r.read(from)
 	if err != nil {
 		return r.fail(err)
 	}

@@ -51,6 +51,7 @@ var definitions = []definition{
 	define[DrainHost]("drain_host", stateformat.Initial),
 	define[RemoveHost]("remove_host", stateformat.Initial),
 	define[ConfirmRoutes]("confirm_routes", stateformat.Initial),
+	define[ReportLinks]("report_links", stateformat.ImageFiles),
 
 	define[ScheduleMaintenance]("schedule_maintenance", stateformat.Maintenance),
 	define[StartMaintenance]("start_maintenance", stateformat.Maintenance),

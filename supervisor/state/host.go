@@ -75,6 +75,8 @@ type Host struct {
 	// Files has the status of the host's copies of the directories that the active revisions and canaries serve
 	// from images, by ID. A copy is absent while it is being made. It requires stateformat.ImageFiles.
 	Files map[string]FilesStatus `json:"files,omitempty"`
+	// BrokenLinks lists the databases that the host's containers cannot reach. It requires stateformat.ImageFiles.
+	BrokenLinks []string `json:"broken_links,omitempty"`
 }
 
 // FilesStatus is the status of a host's copy of a directory in an image. The zero value means that the host has it.

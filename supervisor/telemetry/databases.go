@@ -2,13 +2,12 @@ package telemetry
 
 import (
 	"maps"
-	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/depends"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -108,7 +107,7 @@ func (k *Collector) currentUsage(c state.Cluster, d databaseSample) plan.Connect
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
 		frames := k.frames.Frames(name)
-		isClient := usage.PerInstance[name] > 0 || refersTo(c.For(usage.Database).Spec, name, usage.Database)
+		isClient := usage.PerInstance[name] > 0 || depends.Refers(c.For(usage.Database).Spec, name, usage.Database)
 		if unexplained <= 0 || len(frames) == 0 || !isClient {
 			continue
 		}
@@ -184,7 +183,7 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 		}
 		if each := usage.PerInstance[i.Service]; each > 0 {
 			relayed = max(0, relayed-each)
-		} else if refersTo(c.For(d.Name).Spec, i.Service, d.Name) {
+		} else if depends.Refers(c.For(d.Name).Spec, i.Service, d.Name) {
 			presumed = append(presumed, i.Service)
 		}
 	}
@@ -195,24 +194,4 @@ func attributeConnections(c state.Cluster, d exchange.Database) *plan.Connection
 		usage.PerInstance[service] = (relayed + len(presumed) - 1) / len(presumed)
 	}
 	return usage
-}
-
-// refersTo reports whether a service depends on a database, or has its host name in a variable.
-func refersTo(spec state.Spec, service, database string) bool {
-	s := spec.Services[service]
-	host := state.Unqualify(spec.Services[database].Project, database)
-	for _, dependency := range s.DependsOn {
-		if dependency.Service == database {
-			return true
-		}
-	}
-	for _, external := range spec.Databases {
-		if name, _, err := net.SplitHostPort(external.Address); err == nil && external.Name == database {
-			host = name
-		}
-	}
-	separates := func(r rune) bool { return strings.ContainsRune("=@:/;,? ", r) }
-	return slices.ContainsFunc(s.Container.Environment, func(variable string) bool {
-		return slices.Contains(strings.FieldsFunc(variable, separates), host)
-	})
 }

@@ -24,5 +24,5 @@ func Exposure(service string, kind state.Exposure, unprotected []string) string 
 	case state.ExposureNoKey:
 		why = "no host can decrypt its backups; set x-supervisor.backup.age_identity_file before a recovery"
 	}
-	return service + " cannot be recovered if its host is lost: " + why
+	return service + " cannot be restored from a backup if its host is lost: " + why
 }

@@ -237,7 +237,7 @@ func missingKeyIsReported(s *scene) {
 	s.exec(first, "supervisord", "backup", "verify", id)
 
 	out := s.awaitOutput(first, "db could not be recovered on h3", "supervisord", "status")
-	if !strings.Contains(out, "/etc/s3-keys: no such file") || strings.Contains(out, "damaged") || !strings.Contains(out, "note: cache cannot be recovered") {
+	if !strings.Contains(out, "/etc/s3-keys: no such file") || strings.Contains(out, "damaged") || !strings.Contains(out, "note: cache cannot be restored") {
 		s.Errorf("status prints\n%s", out)
 	}
 	s.exec(third, "sh", "-ec", s3Keys)

@@ -198,6 +198,7 @@ func (s *Daemon) reporter(p *probe.Prober) *health.Reporter {
 		o.DropsLargePackets = s.wire.DropsLargePackets
 		// The node and the member are created after the reporter.
 		o.RecoveryFailures = func() map[string]string { return s.node.Tasks.RecoveryFailures() }
+		o.WhyUnfit = func() string { return s.node.Agent.WhyUnfit() }
 		o.Removed = func() bool { return s.member.Removed() }
 	}
 	return health.NewReporter(o)

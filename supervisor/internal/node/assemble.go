@@ -103,6 +103,11 @@ func Assemble(p Parts) *Node {
 	n.assembleWaker(&p)
 	n.assembleGauge(&p)
 	n.assembleAgentHelpers(p)
+	n.assembleBorrower(p)
+	n.assembleImageFiles(p)
+	if n.Network != nil {
+		n.Loops.LinkReports = n.linkReporter(p)
+	}
 	n.avoidance = avoid.New(p.Conditions, part("nginx"))
 	n.Agent = agent.New(n.agentOptions(p, part("agent")))
 	n.Collector, n.board = telemetry.NewCollector(n.Cluster.Now), databases.NewBoard(n.Cluster.Now)
@@ -146,12 +151,6 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o.Host, o.Cluster, o.Log, o.Peers, o.Logger = host, n.Cluster, p.Log, p.Peers, part("certs")
 		n.Certs = certs.NewCertifier(o)
 		n.Loops.Certs = n.Certs.Run
-	}
-	if p.ImageFiles != nil {
-		o := *p.ImageFiles
-		o.Cluster, o.Now, o.Log = n.Cluster, n.Cluster.Now, part("files")
-		n.imageFiles = copier.New(o)
-		n.Loops.ImageFiles = n.imageFiles.Run
 	}
 	if p.DiskMark != "" {
 		n.marker = diskmark.New(host, p.DiskMark, n.Cluster, part("storage"))
@@ -243,7 +242,7 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
 		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
 		Replica: n.Cluster, Report: n.Cluster, Connected: n.Cluster.Connected, Now: n.Cluster.Now,
-		Detours: n.avoidance, LacksWAL: p.LacksWAL, Log: log,
+		Detours: n.avoidance, LacksWAL: p.LacksWAL, HostGrace: p.Grace, Log: log,
 	}
 	if n.marker != nil {
 		o.Connected = n.marker.Connected

@@ -15,6 +15,7 @@ func (l Loops) table() []follow.Loop {
 func (l Loops) everyHost() []follow.Loop {
 	return []follow.Loop{
 		{Name: "registration", Needs: follow.AnyState, Run: l.Registration},
+		{Name: "borrowed routes", Needs: follow.AnyState, Run: l.Borrower},
 		{Name: "observer", Needs: follow.AnyState, Run: l.Observer},
 		{Name: "report sender", Needs: follow.AnyState, Run: l.Reports},
 		{Name: "copy of the leader's round", Needs: follow.AnyState, Run: l.LeaderView},
@@ -28,6 +29,7 @@ func (l Loops) everyHost() []follow.Loop {
 		// These loops check the state themselves, because only a part of their work must wait.
 		{Name: "agent", Needs: follow.AnyState, Run: l.Agent},
 		{Name: "certificates", Needs: follow.AnyState, Run: l.Certs},
+		{Name: "files from images", Needs: follow.AnyState, Run: l.ImageFiles},
 		{Name: "relays", Needs: follow.AnyState, Run: l.Network},
 		{Name: "service names", Needs: follow.AnyState, Run: l.Names},
 		{Name: "standbys and leases", Needs: follow.AnyState, Run: l.Pairs},
@@ -35,9 +37,9 @@ func (l Loops) everyHost() []follow.Loop {
 		{Name: "compose file sync", Needs: follow.AnyState, Run: l.ComposeFile},
 
 		{Name: "tasks", Needs: follow.CaughtUp, Run: l.Tasks},
-		{Name: "files from images", Needs: follow.CaughtUp, Run: l.ImageFiles},
 		{Name: "WAL archiver", Needs: follow.CaughtUp, Run: l.Archiver},
 		{Name: "disk mark", Needs: follow.Current, Step: l.DiskMark},
+		{Name: "broken links", Needs: follow.Current, Step: l.LinkReports},
 		{Name: "tunnels", Needs: follow.Current, Step: l.Tunnels},
 		{Name: "project removal", Needs: follow.Current, Step: l.Removal},
 		{Name: "adoption", Needs: follow.Current, Step: l.Adoption},
@@ -98,6 +100,7 @@ func (l Loops) realHost() []follow.Loop {
 // Loops has one function for each row of the table. A field is nil if the host lacks the component.
 type Loops struct {
 	Registration follow.Func
+	Borrower     follow.Func
 	Observer     follow.Func
 	Reports      follow.Func
 	LeaderView   follow.Func
@@ -118,6 +121,7 @@ type Loops struct {
 	Tasks        follow.Func
 	ImageFiles   follow.Func
 	Archiver     follow.Func
+	LinkReports  follow.Step
 	Tunnels      follow.Step
 	Removal      follow.Step
 	Adoption     follow.Step

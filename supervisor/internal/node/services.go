@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/supervisord/supervisord/supervisor/internal/borrow"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/peer"
@@ -18,7 +19,7 @@ func (n *Node) Services(servers membership.Servers, images peer.Images, logs pee
 	s := peer.Services{
 		Log: n.Cluster, Members: membership.Entrance{Cluster: n.Cluster, Servers: servers}, Telemetry: n.Observer,
 		Leader: lead.Endpoint{Place: n.Cluster, Leader: n.Leader, Reported: n.reported},
-		Images: images, Adoption: n.Candidates, Logs: logs, Cache: cache,
+		Images: images, Adoption: n.Candidates, Logs: logs, Cache: cache, Lender: borrow.Lender{Cluster: n.Cluster},
 	}
 	// A nil pointer in an interface is not nil.
 	if n.Tasks != nil {

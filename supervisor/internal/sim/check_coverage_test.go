@@ -17,6 +17,8 @@ import (
 const (
 	coverageRuns      = 100
 	stockCoverageRuns = 200
+	// A fault may excuse the failure of a good release in one of maxExcusedIn seeds.
+	maxExcusedIn = 5
 )
 
 // unreached maps the command kinds and passes that the seeds need not reach to the reason.
@@ -87,6 +89,10 @@ func checkCoverage(t *testing.T, s *survey) {
 	}
 	if 2*s.hits.inside <= s.hits.all {
 		t.Errorf("only %d of %d faults have hit an operation in progress", s.hits.inside, s.hits.all)
+	}
+	t.Logf("%4d seeds fail a good release after a fault", s.reached[excusedFailure])
+	if s.reached[excusedFailure] > s.runs/maxExcusedIn {
+		t.Errorf("%d of %d seeds fail a good release after a fault", s.reached[excusedFailure], s.runs)
 	}
 	for _, name := range names {
 		t.Logf("%4d seeds reach %s", s.reached[name], name)

@@ -330,8 +330,15 @@ func (w *world) hasCause(c state.Cluster, spec state.Spec, began time.Time) bool
 			return true
 		}
 	}
-	return laterOf(w.harmed, w.of(c).evicted).After(began.Add(-90*time.Second)) || w.slowed > 0
+	excused := laterOf(w.harmed, w.of(c).evicted).After(began.Add(-90*time.Second)) || w.slowed > 0
+	if excused {
+		w.reached[excusedFailure] = true
+	}
+	return excused
 }
+
+// excusedFailure marks a run in which only a fault explains the failure of a good release or canary.
+const excusedFailure = "excused failure"
 
 // checkHealthyRelease checks that a release whose version fails half of its requests is not
 // called healthy, if nothing obscures the comparison with the old version.

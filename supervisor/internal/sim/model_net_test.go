@@ -29,12 +29,14 @@ type simNet struct {
 
 	mu  sync.Mutex
 	cut map[[2]string]bool
+	// lasting holds the cuts that outlast the reboot of a host.
+	lasting map[[2]string]bool
 	// since is when a host lost the majority.
 	since map[*simHost]time.Time
 }
 
 func newSimNet(s *sim) *simNet {
-	return &simNet{sim: s, cut: map[[2]string]bool{}, since: map[*simHost]time.Time{}}
+	return &simNet{sim: s, cut: map[[2]string]bool{}, lasting: map[[2]string]bool{}, since: map[*simHost]time.Time{}}
 }
 
 // alone returns how long a host has been without a majority, or 0 if it has
@@ -73,7 +75,15 @@ func (n *simNet) set(from, to *simHost, cut bool) {
 func (n *simNet) broken(from, to *simHost) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.cut[[2]string{from.name, to.name}]
+	return n.cut[[2]string{from.name, to.name}] || n.lasting[[2]string{from.name, to.name}]
+}
+
+// setLasting is like set, for a cut that isolate does not undo.
+func (n *simNet) setLasting(from, to *simHost, cut bool) {
+	n.mu.Lock()
+	n.lasting[[2]string{from.name, to.name}] = cut
+	n.mu.Unlock()
+	n.connect()
 }
 
 // isolate partitions a host from all others in both directions, or undoes that.
@@ -316,6 +326,15 @@ func (p simPeers) Session(context.Context, string, session.Order, <-chan session
 
 func (p simPeers) Logs(context.Context, string, exchange.LogQuery, io.Writer, io.Writer) error {
 	return fmt.Errorf("logs: %w", os.ErrInvalid)
+}
+
+func (p simPeers) Newer(ctx context.Context, address string, q peer.StateQuery) (bool, error) {
+	return simCall(ctx, p, address, func(d peer.Services) (bool, error) { return d.Lender.Newer(ctx, q) })
+}
+
+func (p simPeers) State(ctx context.Context, address string, to io.Writer) error {
+	_, err := simCall(ctx, p, address, func(d peer.Services) (int, error) { return 0, d.Lender.Lend(to) })
+	return err
 }
 
 func (p simPeers) Ping(ctx context.Context, address string) error {

@@ -95,6 +95,7 @@ func directedScenarios() map[string]scenario {
 	maps.Copy(all, hookScenarios(on))
 	maps.Copy(all, sickScenarios(on, web))
 	maps.Copy(all, restoreFaultScenarios())
+	maps.Copy(all, linkScenarios())
 	maps.Copy(all, imageFileScenarios(on, web))
 	return all
 }

@@ -171,6 +171,7 @@ func generate(seed uint64, forced []string) scenario {
 	sc = withMaintenance(sc, *g, slices.Contains(forced, "maintenance"))
 	sc = withSideProjects(sc, *g, slices.Contains(forced, "side projects"))
 	sc = withSticky(sc, *g, slices.Contains(forced, "sticky"))
+	sc = withCutLink(sc, *g, slices.Contains(forced, "cut link"))
 	sc = withImageFiles(sc, *g, slices.Contains(forced, "files"))
 	sc = withSleep(sc, *g, slices.Contains(forced, "sleep"))
 	sc = withCalls(sc, *g, slices.Contains(forced, "calls"))

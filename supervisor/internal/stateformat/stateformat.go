@@ -59,6 +59,7 @@ const (
 	// Calls adds sites that serve the calls of other containers, and releases that accept errors. Its leaders
 	// understand samples of 4xx responses.
 	Calls = 21
-	// ImageFiles adds files that nginx serves from an image, and each host's report on its copies of them.
+	// ImageFiles adds files that nginx serves from an image, and each host's reports on its copies of them and on
+	// the databases that it cannot reach.
 	ImageFiles = 22
 )

@@ -118,7 +118,8 @@ func checkExitCode(health string) int {
 func printStatus(s console.Screen, a statusAnswer) {
 	warnPartitioned(s, a.Status)
 	// In an outage, the first line is the cause.
-	outage := problems.Worst(a.Problems) == state.SeverityError
+	hostIsLost := func(p problems.Problem) bool { return p.Key == problems.HostLost && p.Severity != state.SeverityInfo }
+	outage := problems.Worst(a.Problems) == state.SeverityError || slices.ContainsFunc(a.Problems, hostIsLost)
 	if outage {
 		printCauses(s, a.Status, "")
 		s.Printf("\n")

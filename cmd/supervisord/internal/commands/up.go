@@ -238,7 +238,8 @@ func (e *noDaemonError) Hint() string {
 	if e.installed {
 		return startHint(true)
 	}
-	return "to deploy to another machine, add --url ssh://USER@HOST; to make this one a host, " + startHint(false)
+	return "to prepare a server, run supervisord setup ssh://USER@HOST; for a server that is prepared, add --url ssh://USER@HOST; " +
+		"to make this machine a host, " + startHint(false)
 }
 
 // startHint returns the advice for a host whose daemon is not running.

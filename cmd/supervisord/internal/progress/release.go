@@ -33,6 +33,7 @@ func (w *Watch) Release(ctx context.Context, client *api.Client, begun api.Deplo
 			return errors.Join(err, w.result(r))
 		}
 		if r.State == state.ReleaseHealthy {
+			p.warnOfHosts(ctx)
 			if err := p.awaitOldInstances(ctx, begun.Release); err != nil {
 				return err
 			}

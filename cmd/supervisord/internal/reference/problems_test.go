@@ -56,6 +56,7 @@ func kinds() map[problems.Key]string {
 		problems.Latency:             "95th percentile response time",
 		problems.FilesMissing:        "a host cannot copy the files that nginx serves from an image",
 		problems.LimitExceeded:       "nginx has recently failed a request for its size or its duration",
+		problems.CannotServe:         "a host reaches no instance of the sites that other hosts serve",
 		problems.SiteRejected:        "nginx rejects the configuration of a service",
 		problems.MetricUnknown:       "a service's custom scaling metric cannot be read",
 		problems.JobFailed:           "a job has failed",

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
 	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -24,7 +25,7 @@ const (
 type health struct {
 	serves bool
 	since  time.Time
-	// outdated is set if the host's nginx runs but cannot load a new configuration.
+	// outdated is set if the host's nginx runs but cannot load a new configuration, or lacks files.
 	outdated bool
 }
 
@@ -35,14 +36,26 @@ func observe(v problems.View, was map[string]health) map[string]health {
 		facts, reported := v.Facts[h.Name]
 		// A new leader has no reports yet, which says nothing against a published host.
 		known := reported || slices.Contains(v.Cluster.Publication.Hosts, h.Name)
-		runs := known && !h.IsLost() && !facts.NginxDown()
-		now := health{serves: runs && h.NginxError == "", since: v.Now, outdated: runs && h.NginxError != ""}
+		runs := known && !h.IsLost() && !facts.NginxDown() && !facts.CannotServe()
+		outdated := h.NginxError != "" || lacksFiles(v.Cluster, h)
+		now := health{serves: runs && !outdated, since: v.Now, outdated: runs && outdated}
 		if before, ok := was[h.Name]; ok && before.serves == now.serves {
 			now.since = before.since
 		}
 		all[h.Name] = now
 	}
 	return all
+}
+
+// lacksFiles reports whether a host cannot copy the files that the main project's sites already refer to.
+func lacksFiles(c state.Cluster, h state.Host) bool {
+	for _, s := range c.Spec.Services {
+		onHost := func(f imagefiles.Failure) bool { return f.Host == h.Name }
+		if c.Rollout.Revision == 0 && slices.ContainsFunc(imagefiles.Failures(c, s), onHost) {
+			return true
+		}
+	}
+	return false
 }
 
 // candidates returns the hosts that may be published, by name.

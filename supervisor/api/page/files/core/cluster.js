@@ -49,10 +49,11 @@ export function rootProblems(problems) {
   return problems.filter((p) => !ids.has(p.cause)).map((p) => ({ ...p, symptoms: problems.filter((other) => other.cause === p.id) }));
 }
 
-// outageCause returns a headline for the first problem, which the daemon ranks as the cause, or "" if no problem is an error.
+// outageCause returns a headline for the first problem, which the daemon ranks as the cause, or "" if no problem is an error
+// or a lost host.
 /** @param {api.Status} status */
 function outageCause({ problems, services }) {
-  if (!problems.some((p) => p.severity === "error")) return "";
+  if (!problems.some((p) => p.severity === "error" || (p.key === "host_lost" && p.severity !== "info"))) return "";
   const [cause] = rootProblems(problems);
   // The list of problems has the details that follow the colon.
   if (cause.key !== "service_down") return cause.summary.split(": ")[0];
