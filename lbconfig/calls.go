@@ -108,7 +108,7 @@ func viewOfCalls(site Site, l listeners, c Config) *callsView {
 			Queue: QueueOff,
 		},
 	}
-	v := viewOf(site, listeners{HTTP2On: l.HTTP2On, MaxRequestHeaders: l.MaxRequestHeaders}, c)
+	v := viewOf(site, listeners{HTTP2On: l.HTTP2On, HTTP2Limits: l.HTTP2Limits, MaxRequestHeaders: l.MaxRequestHeaders}, c)
 	v.ForCalls = true
 	return &callsView{
 		siteView: v, Address: netip.AddrPortFrom(CallAddress(site.Service), status.Port()).String(),

@@ -123,7 +123,11 @@ func (n *PrivateNginx) path(name string) string { return filepath.Join(n.Dir, na
 // that an interrupt at the terminal does not stop it before the demo is done
 // with it, and a parent-death signal, so that it does not outlive this process.
 func (n *PrivateNginx) spawn(binary string) error {
-	cmd := exec.Command(binary, "-c", n.Conf(), "-e", n.ErrorLog(), "-g", "daemon off;")
+	cmd := exec.Command(binary, "-c", n.Conf(), "-g", "daemon off;")
+	// The option is new in version 1.19.5.
+	if exec.Command(binary, "-e", "stderr", "-v").Run() == nil {
+		cmd.Args = append(cmd.Args, "-e", n.ErrorLog())
+	}
 	cmd.SysProcAttr = ChildProcess(syscall.SIGTERM)
 	n.done = make(chan struct{})
 	started := make(chan error)

@@ -29,9 +29,6 @@ const (
 	// versionChain has one rule, whose comment identifies the table's contents.
 	versionChain = "version"
 
-	// layout changes whenever the same Rules need another table.
-	layout = 2
-
 	netlinkTimeout = 5 * time.Second
 	netlinkBuffer  = 8 << 20
 	// statusDNAT is IPS_DST_NAT, and directionReply is IP_CT_DIR_REPLY.
@@ -50,7 +47,7 @@ func (Kernel) Apply(r Rules) error {
 	t := table{conn, &nftables.Table{Family: nftables.TableFamilyINet, Name: tableName}}
 	stored := r
 	stored.Private = nil
-	prefix := digest(fmt.Sprint(layout, stored))
+	prefix := digest(fmt.Sprint(stored))
 	version := prefix + digest(fmt.Sprint(r.Private))
 	if active := t.version(); active == version || (r.Private == nil && strings.HasPrefix(active, prefix)) {
 		return nil
@@ -154,11 +151,17 @@ func (t table) permitClients(r Rules) error {
 	if err := t.permitMembers(chain, r); err != nil {
 		return err
 	}
+	permit := verdict(expr.VerdictReturn)
+	// Docker may create a network at any time, so its bridges are matched by their prefix.
+	generated := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(bridgePrefix)...)}
 	for _, name := range r.Uplinks {
 		t.rule(chain, device(expr.MetaKeyIIFNAME, name), verdict(expr.VerdictDrop))
 	}
-	for _, bridge := range bridges(expr.MetaKeyIIFNAME, r) {
-		t.rule(chain, bridge, verdict(expr.VerdictReturn))
+	t.rule(chain, generated, permit)
+	for _, name := range slices.Sorted(maps.Values(r.Bridges)) {
+		if !strings.HasPrefix(name, bridgePrefix) {
+			t.rule(chain, device(expr.MetaKeyIIFNAME, name), permit)
+		}
 	}
 	t.rule(chain, []expr.Any{&expr.Counter{}}, verdict(expr.VerdictDrop))
 	return nil
@@ -198,50 +201,26 @@ func (t table) guardContainers(r Rules) error {
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binary.NativeEndian.AppendUint32(nil, statusDNAT), Xor: zero},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: zero},
 	}, verdict(expr.VerdictAccept))
-	open := slices.Clone(r.Uplinks)
-	for network, bridge := range r.Bridges {
-		if r.Bridges[RoutedKey(network)] == "" {
-			continue
+	ports := map[string][][]byte{}
+	for _, p := range r.Ports {
+		for _, network := range p.Networks {
+			if bridge, ok := r.Bridges[network]; ok {
+				ports[bridge] = append(ports[bridge], binary.BigEndian.AppendUint16(nil, p.Target))
+			}
 		}
-		open = append(open, bridge)
-		if err := t.guardRouted(chain, r, network); err != nil {
+	}
+	for bridge, numbers := range ports {
+		if err := t.guard(chain, device(expr.MetaKeyOIFNAME, bridge), numbers, clientsChain); err != nil {
 			return err
 		}
 	}
-	for _, name := range open {
-		t.rule(chain, device(expr.MetaKeyOIFNAME, name), verdict(expr.VerdictAccept))
-	}
-	// Docker protects the other networks only through rules and a policy that a flush of the firewall removes.
-	for _, bridge := range bridges(expr.MetaKeyOIFNAME, r) {
-		t.rule(chain, bridge, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: clientsChain}})
+	// Docker protects the other ports only through rules and a policy that a flush of the firewall removes.
+	for network, bridge := range r.Bridges {
+		if r.Bridges[ClosedKey(network)] != "" {
+			t.rule(chain, device(expr.MetaKeyOIFNAME, bridge), []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: clientsChain}})
+		}
 	}
 	return nil
-}
-
-// guardRouted filters the protected ports on a network that clients may route to.
-func (t table) guardRouted(chain *nftables.Chain, r Rules, network string) error {
-	var ports [][]byte
-	for _, p := range r.Ports {
-		if slices.Contains(p.Networks, network) {
-			ports = append(ports, binary.BigEndian.AppendUint16(nil, p.Target))
-		}
-	}
-	if len(ports) == 0 {
-		return nil
-	}
-	return t.guard(chain, device(expr.MetaKeyOIFNAME, r.Bridges[network]), ports, clientsChain)
-}
-
-// bridges returns the matches for Docker's bridges. Docker may create a network at any time, so the generated
-// names are matched by their prefix.
-func bridges(key expr.MetaKey, r Rules) [][]expr.Any {
-	all := [][]expr.Any{{&expr.Meta{Key: key, Register: 1}, equals([]byte(bridgePrefix)...)}}
-	for _, name := range slices.Sorted(maps.Values(r.Bridges)) {
-		if !strings.HasPrefix(name, bridgePrefix) {
-			all = append(all, device(key, name))
-		}
-	}
-	return all
 }
 
 // guard lets the chain senders check the matching packets to the given TCP ports.

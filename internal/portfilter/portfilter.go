@@ -27,7 +27,7 @@ type Rules struct {
 	Members map[string]Member `json:"members"`
 	// Ports maps an instance ID, or the address of a gateway, to its port.
 	Ports map[string]Port `json:"ports"`
-	// Bridges maps the name of a Docker network to its interface. A routed network also has its RoutedKey.
+	// Bridges maps the name of a Docker network to its interface. A closed network also has its ClosedKey.
 	Bridges map[string]string `json:"bridges"`
 	// Uplinks lists the interfaces that are only named like Docker's bridges, such as br-lan.
 	Uplinks []string `json:"uplinks,omitempty"`
@@ -40,9 +40,9 @@ type Rules struct {
 // bridgePrefix starts the names that Docker generates for its bridges.
 const bridgePrefix = "br-"
 
-// RoutedKey returns the key in Rules.Bridges that marks a network whose clients connect to the containers' own
-// addresses. No network has that name.
-func RoutedKey(network string) string { return "routed " + network }
+// ClosedKey returns the key in Rules.Bridges that marks a network to which other machines must not route.
+// No network has that name.
+func ClosedKey(network string) string { return "closed " + network }
 
 // SetBridges sets Bridges, and derives Uplinks from the host's interfaces.
 func (r *Rules) SetBridges(bridges map[string]string, interfaces []net.Interface) {

@@ -590,7 +590,10 @@ function M.again(name)
     local tried, last = history()
     local servers, from, chosen = site.servers, last and site.by_address[last], nil
     for n = 1, #site.successors do
-        -- The reserve and the unreachable instances come after the others, and an avoided instance comes last.
+        -- The reserve comes after the others, then an avoided instance, and an unreachable one last.
+        if chosen and n > #site.members then
+            break
+        end
         local s = n > #servers and site.successors[n] or servers[((from and from.at or 0) + n - 1) % #servers + 1]
         local status = tried[s.address]
         -- An instance that has responded with 200 has sent X-Accel-Redirect, and has not seen the new path.

@@ -13,6 +13,8 @@ type Borrower interface {
 	Newest() (c state.Cluster, changed <-chan struct{}, borrowed bool)
 	// HasBorrowed reports whether the host has borrowed a state since the daemon started.
 	HasBorrowed() bool
+	// LeaderAddress returns the address of this host's leader, or "".
+	LeaderAddress() string
 }
 
 // routingState returns the state that nginx follows. No container may be started or stopped on a borrowed state.
@@ -27,6 +29,13 @@ func (a *Agent) routingState() (c state.Cluster, changed <-chan struct{}, borrow
 func (a *Agent) hasBorrowed() bool {
 	b, ok := a.Replica.(Borrower)
 	return ok && b.HasBorrowed()
+}
+
+func (a *Agent) leaderAddress() string {
+	if b, ok := a.Replica.(Borrower); ok {
+		return b.LeaderAddress()
+	}
+	return ""
 }
 
 // withStranded gives a lost host its own instances for each site of which it reaches no other. The leader has

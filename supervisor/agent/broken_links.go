@@ -8,27 +8,28 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// withWorkingLinks moves the servers that cannot reach their database to a site's reserve, if another server can.
-func withWorkingLinks(c state.Cluster, site lbconfig.Site) lbconfig.Site {
-	cutOff := map[string]bool{}
-	for i := range c.Of(site.Service) {
-		h, _ := c.Hosts.Get(i.Host)
-		cutOff[i.Name] = slices.ContainsFunc(h.BrokenLinks, func(database string) bool {
-			// The instances on a database's own host are no better off while it is down.
-			return depends.Refers(c.For(site.Service).Spec, site.Service, database) && c.Working(database) > 0
-		})
-	}
-	var linked, others []lbconfig.Server
-	for _, s := range site.Servers {
-		if cutOff[s.Instance] {
-			others = append(others, s)
+// byWorkingLinks sets aside the servers that cannot reach their database, if another server can.
+func byWorkingLinks(c state.Cluster, all []served) (preferred []served, cutOff []lbconfig.Server) {
+	for _, one := range all {
+		if isCutOff(c, one.Instance) {
+			cutOff = append(cutOff, one.server)
 		} else {
-			linked = append(linked, s)
+			preferred = append(preferred, one)
 		}
 	}
 	// A canary is too small to take all requests.
-	if len(others) > 0 && slices.ContainsFunc(linked, func(s lbconfig.Server) bool { return !s.Canary }) {
-		site.Servers, site.Reserve = linked, slices.Concat(site.Reserve, others)
+	if !slices.ContainsFunc(preferred, func(one served) bool { return !one.server.Canary }) {
+		return all, nil
 	}
-	return site
+	return preferred, cutOff
+}
+
+// isCutOff reports whether an instance cannot reach a working database of its project that it uses.
+func isCutOff(c state.Cluster, i state.Instance) bool {
+	h, _ := c.Hosts.Get(i.Host)
+	return slices.ContainsFunc(h.BrokenLinks, func(database string) bool {
+		// The instances on a database's own host are no better off while it is down.
+		return c.ProjectOf(database) == c.ProjectOf(i.Service) && c.Working(database) > 0 &&
+			depends.Refers(c.For(i.Service).Spec, i.Service, database)
+	})
 }

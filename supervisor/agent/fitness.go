@@ -17,7 +17,8 @@ const lossMargin = 5 * time.Second
 // unserved returns the sites that make this host worse than the others, or nil.
 //
 // A site is unserved if this host reaches none of its servers, although one is on a permanent host that is not lost.
-// That host serves the site, so no fault makes all hosts unfit. A host that the leader has lost is unfit with one
+// That host serves the site, so no fault makes all hosts unfit while the cluster has a quorum.
+// A host that the leader has lost is unfit with one
 // such site. Any other host is unfit only if it serves no site, because each host may lack a different one.
 func unserved(c state.Cluster, cfg lbconfig.Config, host string, unreachable []string) (sites []string) {
 	if len(unreachable) == 0 {
@@ -55,13 +56,20 @@ type fitness struct {
 	mu sync.Mutex
 	// since is when sites became unserved, or zero.
 	since time.Time
-	why   string
+	// leader is the address of the last known leader.
+	leader string
+	why    string
 }
 
 // update reports whether sites have been unserved for patience. left is the time until then, or 0.
-func (f *fitness) update(sites []string, patience time.Duration) (unfit bool, left time.Duration) {
+func (f *fitness) update(sites []string, leader string, patience time.Duration) (unfit bool, left time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	// A new leader starts a new grace period before it declares the instances' host lost.
+	if leader != "" && leader != f.leader && f.why == "" {
+		f.since = time.Time{}
+	}
+	f.leader = cmp.Or(leader, f.leader)
 	if f.why = ""; len(sites) == 0 {
 		f.since = time.Time{}
 		return false, 0

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/statetest"
@@ -51,4 +53,31 @@ func TestServersThatReachTheirDatabaseComeFirst(t *testing.T) {
 	check("all links are broken", "", broken, func(s *statetest.Scene) { s.A.BrokenLinks = []string{"db"} })
 	check("the database is down", "", broken, func(s *statetest.Scene) { s.Primary.Unhealthy = "no response" })
 	check("the site does not use the database", "", broken, func(s *statetest.Scene) { s.Web.DependsOn = nil })
+}
+
+func TestCanaryKeepsItsShareBesideCutOffServers(t *testing.T) {
+	s := routedScene()
+	s.C.BrokenLinks = []string{"db"}
+	canary := s.Web2
+	canary.ID, canary.Name, canary.Address, canary.Role = "web-9.1", "web-9", "10.0.0.1:4009", state.RoleCanary
+	c := s.Build()
+	c.Instances, c.Canary.Share = c.Instances.Put(canary.ID, canary), 0.05
+	web, _ := c.Service("web")
+	servers, _, _ := serversOf(c, web, s.Time)
+	if len(servers) != 2 || servers[0].Weight != 19*servers[1].Weight {
+		t.Errorf("servers %+v, want a canary with 5%%", servers)
+	}
+}
+
+func TestNewLeaderGetsItsGracePeriodBeforeAHostIsUnfit(t *testing.T) {
+	for leader, want := range map[string]bool{"old": true, "": true, "new": false} {
+		synctest.Test(t, func(t *testing.T) {
+			var f fitness
+			f.update([]string{"web"}, "old", time.Minute)
+			time.Sleep(time.Minute)
+			if unfit, _ := f.update([]string{"web"}, leader, time.Minute); unfit != want {
+				t.Errorf("with leader %q: unfit is %t", leader, unfit)
+			}
+		})
+	}
 }

@@ -28,7 +28,7 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 		if s.Ingress == nil {
 			continue
 		}
-		servers, at := serversOf(c.In(s.Project), s, now)
+		servers, cutOff, at := serversOf(c.In(s.Project), s, now)
 		sleep, until := sleepOf(c, s, len(servers) > 0, now)
 		for _, at := range []time.Time{at, until} {
 			if !at.IsZero() && (next.IsZero() || at.Before(next)) {
@@ -36,10 +36,11 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 			}
 		}
 		scale, _ := c.Scales.Get(name)
-		cfg.Sites = append(cfg.Sites, withWorkingLinks(c, lbconfig.Site{
+		cfg.Sites = append(cfg.Sites, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
-			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(lists[s.Project], s.Ingress), Reserve: reserveOf(c, s),
-		}))
+			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(lists[s.Project], s.Ingress),
+			Reserve: append(reserveOf(c, s), cutOff...),
+		})
 	}
 	return cfg, next
 }
@@ -158,7 +159,7 @@ func backendsOf(c state.Cluster, s state.Service) []state.Instance {
 }
 
 // serversOf returns the backends of a service with their weights.
-func serversOf(c state.Cluster, s state.Service, now time.Time) (servers []lbconfig.Server, next time.Time) {
+func serversOf(c state.Cluster, s state.Service, now time.Time) (servers, cutOff []lbconfig.Server, next time.Time) {
 	var all []served
 	for _, i := range backendsOf(c, s) {
 		if i.Phase != state.Ready || !i.Role.Routed() || i.Address == "" || c.IdlesUntilSwap(i) {
@@ -179,9 +180,10 @@ func serversOf(c state.Cluster, s state.Service, now time.Time) (servers []lbcon
 	slices.SortFunc(all, func(a, b served) int {
 		return cmp.Or(cmp.Compare(a.server.Instance, b.server.Instance), cmp.Compare(a.server.Address, b.server.Address))
 	})
+	all, cutOff = byWorkingLinks(c, all)
 	weigh(all, c.Canary.Share, scaleOf(*s.Ingress))
 	for _, one := range all {
 		servers = append(servers, one.server)
 	}
-	return servers, next
+	return servers, cutOff, next
 }

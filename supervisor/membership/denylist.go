@@ -19,6 +19,11 @@ type Denylist struct {
 	store atomic.Pointer[raftstore.Store]
 }
 
+// borrower is a replica that may have a newer state from another member.
+type borrower interface {
+	Newest() (c state.Cluster, changed <-chan struct{}, borrowed bool)
+}
+
 // NewDenylist returns the Denylist for a replica. The Raft store needs the list
 // before it can be opened, so it is supplied later with Use.
 func NewDenylist(replica interface {
@@ -32,6 +37,14 @@ func (d *Denylist) Use(s *raftstore.Store) { d.store.Store(s) }
 
 // Denied implements wire.Options.Denied.
 func (d *Denylist) Denied(p wire.Peer) bool {
+	if r, ok := d.replica.(borrower); ok {
+		// This host lends that state on. Its Raft configuration is outdated, and so is its log, so it needs no votes.
+		if c, _, borrowed := r.Newest(); borrowed {
+			_, removed := c.Denied.Get(p.Server)
+			cert, _ := c.HostCertificates.Get(p.Serial)
+			return removed || cert.IsRevoked()
+		}
+	}
 	c, _ := d.replica.Current()
 	if _, removed := c.Denied.Get(p.Server); !removed {
 		cert, _ := c.HostCertificates.Get(p.Serial)

@@ -20,6 +20,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/test/internal/hosts"
@@ -181,7 +182,7 @@ func (r *sales) during(s *scene, what string, through []*hosts.Host, do func()) 
 	r.served(s, through, do)
 	s.Logf("%s: %d requests in %s, %d failed, the slowest took %s", what, r.all, time.Since(begin).Round(time.Second), len(r.failed), r.slowest.Round(time.Millisecond))
 	if len(r.failed) > 0 && stalls() >= harmfulStall {
-		s.Skipf("inconclusive: %s: this machine stalled for %s", what, stalls())
+		testenv.Inapplicable(s, fmt.Sprintf("inconclusive: %s: this machine stalled for %s", what, stalls()))
 	}
 	if len(r.failed) > 0 {
 		slices.Sort(r.failed)

@@ -5,20 +5,23 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 
 	"github.com/supervisord/supervisord/internal/portfilter"
+	"github.com/supervisord/supervisord/supervisor/engine"
 )
 
 // GatewayTarget returns the network and the container port to which a gateway's published port leads.
 func GatewayTarget() (name string, port uint16) { return externalNetwork, 7947 }
 
-// Bridges maps the names of all bridge networks to their interfaces. A network whose containers other machines
-// may route to is also listed under "routed NAME".
+// Bridges maps the names of all bridge networks to their interfaces. A network that has instances, and is not
+// meant to be routed to, is also listed under "closed NAME".
 func (e *Engine) Bridges(ctx context.Context) (map[string]string, error) {
 	all := map[string]string{}
 	return all, e.withClient(ctx, func(ctx context.Context, api *client.Client) error {
@@ -26,13 +29,21 @@ func (e *Engine) Bridges(ctx context.Context) (map[string]string, error) {
 		if err != nil {
 			return fmt.Errorf("list networks: %w", err)
 		}
+		instances, err := api.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", engine.LabelInstance))})
+		if err != nil {
+			return fmt.Errorf("list instances: %w", err)
+		}
 		for _, n := range list {
 			if n.Driver != "bridge" {
 				continue
 			}
 			all[n.Name] = cmp.Or(n.Options[bridgeOption+"name"], fmt.Sprintf("br-%.12s", n.ID))
-			if isRouted(n.Options) {
-				all[portfilter.RoutedKey(n.Name)] = all[n.Name]
+			isAttached := func(c container.Summary) bool {
+				return c.NetworkSettings != nil && c.NetworkSettings.Networks[n.Name] != nil
+			}
+			isOurs := n.Name == externalNetwork || n.Labels[engine.LabelCluster] != "" || slices.ContainsFunc(instances, isAttached)
+			if isOurs && !isRouted(n.Options) {
+				all[portfilter.ClosedKey(n.Name)] = all[n.Name]
 			}
 		}
 		return nil

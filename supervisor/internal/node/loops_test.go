@@ -17,9 +17,9 @@ import (
 
 // These fields of Loops may start on an old snapshot. Every other loop counts as one that removes.
 const (
-	removeNothingByState = `Registration Observer Reports LeaderView Frames Metrics Databases Locks Waker PoolClaim
+	removeNothingByState = `Registration Borrower Observer Reports LeaderView Frames Metrics Databases Locks Waker PoolClaim
 		FileWatcher API PeerAPI Watchdog Announce Health RaftWatch OneOffs System Disks JobImages Idle HandOver Shutdown`
-	decideForThemselves = `Agent Certs Network Names Pairs Helpers ComposeFile Copies Ports History Membership`
+	decideForThemselves = `Agent Certs ImageFiles Network Names Pairs Helpers ComposeFile Copies Ports History Membership`
 )
 
 // startingHost does not report that its state is old, so only the wait for CaughtUp holds a loop back.

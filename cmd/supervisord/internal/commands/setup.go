@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -115,6 +116,11 @@ func (f *setupFlags) run(ctx context.Context, urls []string) (err error) {
 	}
 	if members := setup.Members(hosts); len(urls) == 0 && len(members) > 0 {
 		// The context may still list hosts that were removed.
+		for n, h := range hosts {
+			if !slices.Contains(members, h) {
+				fmt.Fprintf(f.Err, "skipping %s, which is not in the cluster; to add it, list it with the other hosts\n", addresses[n])
+			}
+		}
 		hosts, failures = members, nil
 	}
 	if len(failures) > 0 {

@@ -47,7 +47,7 @@ func TestSetupUsageErrors(t *testing.T) {
 	for args, want := range map[string]string{
 		"--context new":                        "context new does not exist",
 		"--context a/b ssh://web1":             "expected up to 63 letters",
-		"ssh://web1 web2":                      "expected ssh://",
+		"ssh://web1 tcp://web2":                "expected ssh://",
 		"--url ssh://web1":                     "pass the hosts as arguments",
 		"--timeout -1s":                        "--timeout",
 		"--network 10.0.0.1":                   "expected a subnet",

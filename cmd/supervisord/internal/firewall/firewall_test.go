@@ -38,7 +38,7 @@ func TestFirewallWarnsAboutClosedPorts(t *testing.T) {
 		"firewalld": {map[string]string{"firewall-cmd --state": "running", "firewall-cmd --query-service=http": "yes", "firewall-cmd --get-zone-of-interface=docker0": "docker"},
 			[]int{80, 443}, []string{"firewall-cmd --permanent --add-port=443/tcp", "firewall-cmd --reload"}},
 		"firewalld that started after the engine": {map[string]string{"firewall-cmd --state": "running", "firewall-cmd --query-port=7946/tcp": "yes"},
-			[]int{7946}, []string{"systemctl restart docker"}},
+			[]int{7946}, []string{"systemctl restart docker   # this stops the containers, so drain a host that serves first"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run := func(_ context.Context, name string, args ...string) (string, error) {

@@ -128,7 +128,7 @@ func TestNewHostCopiesTheFrontAndThenTheLastDay(t *testing.T) {
 		}
 		return slices.Compact(images)
 	}
-	if first, then := missing(), missing(site.Front.ID); !slices.Equal(first, []string{"web:4"}) || !slices.Equal(then, []string{"web:2", "web:3"}) {
+	if first, then := missing(), missing(site.Front.ID); !slices.Equal(first, []string{"web:4"}) || !slices.Equal(then, []string{"web:3", "web:2"}) {
 		t.Errorf("it copies %v and then %v", first, then)
 	}
 }
