@@ -42,6 +42,9 @@ const (
 	// provenZ and doubtZ are the significance, in standard deviations, at which a
 	// release fails and at which its rollout is held.
 	provenZ, doubtZ = 4.5, 2
+	// A regression must have the significance lastingZ even without its worst burst or warm-up, because stray
+	// bad requests in the other parts would otherwise make that look persistent.
+	errorBurst, warmUp, lastingZ = 5 * time.Second, 45 * time.Second, 3
 	// lastSeconds is the number of seconds that count as the latest.
 	lastSeconds = 3
 	// moreLoad is the growth of the request rate that explains slower responses.
@@ -60,11 +63,12 @@ type symptom struct {
 	count    func(Second) fraction
 	margin   float64
 	persists time.Duration
+	burst    time.Duration
 }
 
 // errorSymptom counts 5xx responses. Missing responses on an overloaded host are ignored.
 func errorSymptom() symptom {
-	return symptom{what: "failed", margin: errorsMargin, persists: errorsPersist, count: func(s Second) fraction {
+	return symptom{what: "failed", margin: errorsMargin, persists: errorsPersist, burst: errorBurst, count: func(s Second) fraction {
 		if s.Overloaded {
 			return fraction{s.Errors - s.Unanswered, s.Requests - s.Unanswered}
 		}
@@ -81,7 +85,7 @@ func slowSymptom(old []Second, slowStart time.Duration) symptom {
 	}
 	within, bucket := slowFrom(all.Waited(judgeQuantile), slowFactor, slowExcess)
 	what := "took longer than " + state.Brief(within)
-	return symptom{what: what, margin: slowMargin, persists: slowPersists + slowStart, count: func(s Second) fraction {
+	return symptom{what: what, margin: slowMargin, persists: slowPersists + slowStart, burst: warmUp, count: func(s Second) fraction {
 		if s.Overloaded {
 			return fraction{}
 		}
@@ -129,11 +133,24 @@ func (y symptom) proof(old, fresh []Second) string {
 		}
 		why := y.worse(old, window, provenZ)
 		during := from(old, window[0].At)
-		if why != "" && !hasOutage(during, errorSymptom().sum(old[:len(old)-len(during)]).rate()) {
+		if why != "" && significance(y.withoutBurst(window), y.sum(old)) >= lastingZ && !hasOutage(during, errorSymptom().sum(old[:len(old)-len(during)]).rate()) {
 			return why
 		}
 	}
 	return ""
+}
+
+// withoutBurst sums a window except for the burst with the most bad requests.
+func (y symptom) withoutBurst(window []Second) fraction {
+	var worst fraction
+	for n, first := range window {
+		rest := window[n:]
+		if f := y.sum(rest[:len(rest)-len(from(rest, first.At.Add(y.burst)))]); f.bad > worst.bad {
+			worst = f
+		}
+	}
+	all := y.sum(window)
+	return fraction{all.bad - worst.bad, all.of - worst.of}
 }
 
 // worse describes by how much a window of new responses is worse than the old

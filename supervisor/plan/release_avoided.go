@@ -19,6 +19,8 @@ const (
 	// A release that goes in and out of avoidance is in doubt while flappingRate of its latest
 	// flappingSample requests have failed.
 	flappingSample, flappingRate = 40, 0.2
+	// clearingSample is the number of responses that can clear a release although an instance is avoided.
+	clearingSample = 20
 )
 
 // avoidedTrial is the evidence from the avoidance of a site's new instances.
@@ -110,7 +112,7 @@ func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
 	own := j.ownTrial(site)
 	doubt, proof := j.tryFlapping(own)
 	if len(t.proven) > 0 && !hasOutage(from(own.old, later(since(t.proven[0]), r.Now.Add(-retestWithin))), 0) {
-		if proof = describeAvoided(r.draft, t.proven[0]); t.isolated() {
+		if proof = describeAvoided(r.draft, t.proven[0]); t.isolated() || (suspect.Name == site.Name && r.clearsRelease(own, t.proven[0])) {
 			r.do(state.Fail{ID: t.proven[0].ID, Reason: proof, Blameless: true}, "clients get errors")
 			return false
 		}
@@ -127,6 +129,18 @@ func (r *round) judgeAvoided(j releaseJudge, site state.Service) bool {
 		r.doubts[suspect.Name] = r.doubts[site.Name]
 	}
 	return false
+}
+
+// clearsRelease reports whether the new instances have had no unusual errors since nginx began to avoid one of them.
+// The site's usual errors can prolong an avoidance that a cold start has caused.
+func (r *round) clearsRelease(t releaseTrial, i state.Instance) bool {
+	a, y := r.Avoided[i.ID], errorSymptom()
+	latest := from(t.fresh, r.Now.Add(-a.Lasted))
+	is, was := y.sum(latest), y.sum(t.old)
+	if a.Symptom != state.SymptomErrors || is.of < clearingSample || was.of < clearingSample {
+		return false
+	}
+	return is.rate() < flappingRate && (is.rate() <= was.rate()+y.margin || significance(is, was) < lastingZ)
 }
 
 // suspectOfAvoidance returns the site if the release changes it, or else a stateless sidecar that it changes.
