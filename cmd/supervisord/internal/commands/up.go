@@ -180,33 +180,39 @@ func stoppedOf(ctx context.Context, client *api.Client) (names []string, err err
 	return names, err
 }
 
+// portOf returns ":PORT" for the first listen address, or "" if it has the usual port.
+func portOf(listen []string, usual string) string {
+	if len(listen) == 0 {
+		return ""
+	}
+	at := strings.Fields(listen[0])[0]
+	if at = at[strings.LastIndexByte(at, ':')+1:]; at != usual {
+		return ":" + at
+	}
+	return ""
+}
+
 // sitesOf returns table rows with the URLs of a spec's sites. A site for any hostname gets
 // the given one.
 func sitesOf(spec state.Spec, hostname string) (rows [][]console.Cell) {
 	if strings.Contains(hostname, ":") {
 		hostname = "[" + hostname + "]"
 	}
+	secure := map[string]bool{}
+	for h := range spec.SecureHosts() {
+		secure[h.Name] = secure[h.Name] || h.Service != ""
+	}
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		in := spec.Services[name].Ingress
 		if in == nil {
 			continue
 		}
-		scheme := "http"
-		usual := "80"
-		listen := spec.Nginx.Listen
-		if in.TLS != "" {
-			scheme = "https"
-			usual = "443"
-			listen = spec.Nginx.ListenTLS
-		}
-		port := ""
-		if len(listen) > 0 {
-			at := strings.Fields(listen[0])[0]
-			if at = at[strings.LastIndexByte(at, ':')+1:]; at != usual {
-				port = ":" + at
-			}
-		}
 		for _, host := range in.Hosts {
+			// The services that share a hostname share its TLS.
+			scheme, port := "http", portOf(spec.Nginx.Listen, "80")
+			if secure[strings.ToLower(host)] {
+				scheme, port = "https", portOf(spec.Nginx.ListenTLS, "443")
+			}
 			if host == "_" {
 				host = hostname
 			}
