@@ -75,7 +75,7 @@ func releaseDefects() map[string]defect {
 		"returning-host-binds-clients": {
 			"A host that returns from a partition binds sticky clients to its own instances, and the other hosts move those clients.",
 			inTurn(3, siteProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, sticky: {cookie: session}}"}),
-				step{action: "partition", service: "web", during: atRest, lasts: time.Minute}),
+				step{action: "partition", service: "web", during: atRest, lasts: 90 * time.Second}),
 		},
 	}
 }
