@@ -59,6 +59,7 @@ echo 'server { server_name blog.example.com; }' >/etc/nginx/sites-enabled/blog`)
 		t.Fatal("the capture misses the requests between hosts")
 	}
 
+	r.exec(r.Hosts[0], "ufw", "allow", "proto", "tcp", "from", "192.0.2.7", "comment", "office")
 	end := r.load()
 	r.succeed("move from "+r.Hosts[0].IP, "setup", "--wireguard")
 	if n := r.readableRequests(); n > 0 {
@@ -66,6 +67,10 @@ echo 'server { server_name blog.example.com; }' >/etc/nginx/sites-enabled/blog`)
 	}
 	r.awaitInstances(r.Hosts, "code-1")
 	r.lossless(end(), r.Hosts...)
+	rules := r.exec(r.Hosts[0], "ufw", "show", "added")
+	if strings.Contains(rules, r.Hosts[1].IP+" ") || !strings.Contains(rules, "192.0.2.7") {
+		t.Errorf("want the user's rule, and none for the former address of h2:\n%s", rules)
+	}
 
 	r.must(r.Hosts[1].ShutDown(t.Context()))
 	r.must(r.Hosts[1].PowerOn(t.Context()))

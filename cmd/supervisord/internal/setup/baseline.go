@@ -19,6 +19,8 @@ const (
 	// minErrorRate is in errors per second. A status covers a few seconds, so on a quiet site the baseline
 	// can miss the usual errors, and one error can exceed highErrorRatio.
 	minErrorRate = 1
+	// outageErrorRatio counts at any rate. An occasional error only restarts the probation.
+	outageErrorRatio = 0.5
 
 	synchronous = "synchronous"
 )
@@ -82,7 +84,10 @@ func (b baseline) checkNoLoss(after view) error {
 
 func requestsFail(s api.Service) bool {
 	ratio, measured := errorRatio(s)
-	return measured && ratio >= highErrorRatio && s.Traffic.Errors >= minErrorRate
+	if !measured {
+		return false
+	}
+	return ratio > outageErrorRatio || (ratio >= highErrorRatio && s.Traffic.Errors >= minErrorRate)
 }
 
 func errorRatio(s api.Service) (ratio float64, measured bool) {

@@ -131,8 +131,7 @@ func (r *Runner) openFirewall(ctx context.Context, h *Host) error {
 
 // closeFirewall removes the rules for former members. It must follow all moves to other addresses.
 func (r *Runner) closeFirewall(ctx context.Context, h *Host) error {
-	if h.Firewall != "ufw" {
-		// The rules of firewalld have no comment that tells them from the user's.
+	if h.Firewall == "" {
 		return nil
 	}
 	status, err := query[api.Status](ctx, h, "report_status", nil)
@@ -149,7 +148,7 @@ func (r *Runner) closeFirewall(ctx context.Context, h *Host) error {
 		}
 		members = append(members, member.Address)
 	}
-	return h.change(ctx, "close_ufw", variables{"members": strings.Join(members, " ")})
+	return h.change(ctx, "close_"+h.Firewall, variables{"members": strings.Join(members, " ")})
 }
 
 func (r *Runner) install(ctx context.Context, h *Host) error {

@@ -116,6 +116,7 @@ func TestFirewalldRulesFollowTheInterfacesZone(t *testing.T) {
 		"bin/firewall-cmd": `case $1 in
 			*=eth1) echo internal ;; *=eth0) echo no zone; exit 2 ;; --get-default-zone) echo public ;; *) echo "$*" ;;
 		esac`,
+		"etc/firewalld/firewalld.conf": "",
 	})
 	for _, want := range []string{"--zone=public --add-port=443/tcp", "--zone=internal --add-rich-rule=rule family=ipv4 source address=10.0.0.2"} {
 		if strings.Count(out, want) != 2 {
@@ -164,6 +165,19 @@ func TestUFWLosesOnlyOurRulesForFormerMembers(t *testing.T) {
 	})
 	if want := "delete allow proto tcp from 10.0.0.3"; out != want {
 		t.Errorf("ran %q, want %q", out, want)
+	}
+}
+
+func TestFirewalldLosesOnlyOurRulesForFormerMembers(t *testing.T) {
+	const script = "{ open_firewalld; open_firewalld; } >/dev/null; close_firewalld; close_firewalld; cat $firewalld_rules"
+	out := runFunction(t, script, variables{"ports": "", "sources": "10.0.0.3 10.0.0.30", "members": "10.0.0.30"}, map[string]string{
+		"bin/ip":                          `echo "$4 dev eth0 src x"`,
+		"bin/firewall-cmd":                `case $1 in --get-*) echo public ;; *) echo "$*" ;; esac`,
+		"etc/firewalld/supervisord.rules": "deleted-zone 10.0.0.4\n",
+	})
+	const removal = "--zone=public --remove-rich-rule=rule family=ipv4 source address=10.0.0.3 protocol value=tcp accept\n"
+	if want := "--permanent " + removal + removal + "public 10.0.0.30"; out != want {
+		t.Errorf("got:\n%s\nwant:\n%s", out, want)
 	}
 }
 

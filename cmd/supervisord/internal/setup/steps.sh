@@ -89,17 +89,40 @@ zone_toward() {
 	echo "$zone"
 }
 
+# The rules of firewalld have no comment that tells ours from the user's, so this file lists their zones and sources.
+firewalld_rules=/etc/firewalld/supervisord.rules
+
+rich_rule() {
+	case $1 in *:*) family=ipv6 ;; *) family=ipv4 ;; esac
+	echo "rule family=$family source address=$1 protocol value=tcp accept"
+}
+
 open_firewalld() {
 	for scope in --permanent ''; do
 		for port in $ports; do firewall-cmd $scope --zone="$(zone_toward 192.0.2.1)" --add-port="$port"; done
-		for source in $sources; do
-			case $source in *:*) family=ipv6 ;; *) family=ipv4 ;; esac
-			rule="rule family=$family source address=$source protocol value=tcp accept"
-			firewall-cmd $scope --zone="$(zone_toward "$source")" --add-rich-rule="$rule"
-			# A tunnel that does not exist yet will be in the default zone.
-			firewall-cmd $scope --add-rich-rule="$rule"
+	done
+	for source in $sources; do
+		# A tunnel that does not exist yet will be in the default zone.
+		for zone in $({ zone_toward "$source" && firewall-cmd --get-default-zone; } | sort -u); do
+			grep -qsxF "$zone $source" $firewalld_rules || echo "$zone $source" >>$firewalld_rules
+			for scope in --permanent ''; do firewall-cmd $scope --zone="$zone" --add-rich-rule="$(rich_rule "$source")"; done
 		done
 	done
+}
+
+# close_firewalld is like close_ufw. firewall-cmd only warns about a rule that is already gone.
+close_firewalld() {
+	[ -e $firewalld_rules ] || return 0
+	zones=$(firewall-cmd --get-zones)
+	: >$firewalld_rules.new
+	while read -r zone source; do
+		case " $zones " in *" $zone "*) ;; *) continue ;; esac
+		case " $members " in
+		*" $source "*) echo "$zone $source" >>$firewalld_rules.new ;;
+		*) for scope in --permanent ''; do firewall-cmd $scope --zone="$zone" --remove-rich-rule="$(rich_rule "$source")"; done ;;
+		esac
+	done <$firewalld_rules
+	mv $firewalld_rules.new $firewalld_rules
 }
 
 create_tunnel_key() {
