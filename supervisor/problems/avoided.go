@@ -21,9 +21,30 @@ func avoidedInstances(v View, name string) []Problem {
 		return nil
 	}
 	first := avoided[0]
-	return []Problem{{
+	p := Problem{
 		Key: InstancesAvoided, Severity: state.SeverityWarning, Subject: about.Service.Subject(name),
 		Summary: fmt.Sprintf("nginx avoids %s of %s: %s %s", instances(len(avoided)), name, first.Name, first.Avoided.Phrase()),
 		Hint:    "supervisord logs " + first.Name,
-	}}
+	}
+	if onlyHostIsAvoided(v.Cluster, name, first.Host) {
+		p.Summary = fmt.Sprintf("nginx avoids every instance of %s on host %s: %s %s", name, first.Host, first.Name, first.Avoided.Phrase())
+		p.Hint += fmt.Sprintf("; if the log shows no cause, check the network of %s, or run supervisord hosts drain %[1]s", first.Host)
+	}
+	return []Problem{p}
+}
+
+// onlyHostIsAvoided reports whether nginx avoids all of a service's ready instances on one host, and none of those on
+// other hosts. Packet loss has that effect.
+func onlyHostIsAvoided(c state.Cluster, service, host string) bool {
+	servesElsewhere := false
+	for i := range c.Of(service) {
+		if i.Phase != state.Ready {
+			continue
+		}
+		if (i.Avoided != "") != (i.Host == host) {
+			return false
+		}
+		servesElsewhere = servesElsewhere || i.Host != host
+	}
+	return servesElsewhere
 }

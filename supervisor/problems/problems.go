@@ -88,7 +88,7 @@ type View struct {
 // Find returns the current problems, most severe first. A cause ranks with its worst
 // symptom and precedes its symptoms. A problem based on a
 // fluctuating metric is included only from when the leader raises its alert
-// until the alert is cleared, unless most of a service's requests fail.
+// until the alert is cleared, unless it cannot wait.
 func Find(v View) []Problem {
 	v.Cluster = v.Cluster.Main()
 	found := map[string]Problem{}

@@ -1,0 +1,37 @@
+package problems_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+func TestAvoidedInstancesNameTheirHostIfOnlyItIsAffected(t *testing.T) {
+	for _, c := range []struct {
+		// hosts has each instance's host, in uppercase if nginx avoids the instance.
+		hosts, want string
+	}{
+		{"aaB", "every instance of web on host b"},
+		{"aBB", "every instance of web on host b"},
+		{"abB", "1 instance of web:"},
+		{"aAB", "2 instances of web:"},
+		{"aaA", "1 instance of web:"},
+	} {
+		v := healthy()
+		for n, host := range strings.Split(c.hosts, "") {
+			i := state.Instance{Service: "web", Slot: n + 1, Host: strings.ToLower(host), Phase: state.Ready, PhaseAt: now.Add(-time.Hour)}
+			if host != i.Host {
+				i.Avoided = state.SymptomErrors
+			}
+			put(&v.Cluster, i)
+		}
+		all := problems.Find(v)
+		if !slices.ContainsFunc(all, func(p problems.Problem) bool { return strings.HasPrefix(p.Summary, "nginx avoids "+c.want) }) {
+			t.Errorf("%s: got %+v, want %q", c.hosts, all, c.want)
+		}
+	}
+}
