@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/agent/agenttest"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -68,4 +69,19 @@ func TestLastResortStaysUntilNginxHasItsReplacement(t *testing.T) {
 	check("a replacement is ready", false, false)
 	h.do(state.ConfirmRoutes{Host: "a", Index: h.Index})
 	check("nginx has confirmed", false, true)
+}
+
+func TestReturnedHostReusesOnlyAnInstanceThatPassesItsCheck(t *testing.T) {
+	for _, sick := range []bool{false, true} {
+		onHost(t, agenttest.Options{}, agenttest.BalancerOptions{}, func(r *rig) {
+			i := r.ready("web", 1)
+			r.state.must(t, state.LoseHost{Name: "a", Why: "no contact"})
+			r.engine.SetSick(i.Container, sick)
+			r.state.must(t, state.HostReturned{Name: "a"})
+			r.until(5*time.Second, "the check of "+i.ID, func() bool { return len(proposed[state.ReuseInstance](r.state)) > 0 })
+			if reused := r.phase(i.ID) == state.Ready; reused == sick {
+				t.Errorf("sick is %t, and the instance is %q", sick, r.phase(i.ID))
+			}
+		})
+	}
 }
