@@ -277,7 +277,7 @@ func (p *project) migratedFirst() {
 }
 
 func TestAdoptionUndoRestoresContainers(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	p := composed(t)
 	before := p.containers()

@@ -15,7 +15,7 @@ import (
 
 // Production's file runs as staging, with the same bucket, and as a preview with another password.
 func TestBackupsOfSideProjects(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	a := newArchived(t, "orders").start(t, "verify: never")
 	a.sql("CREATE TABLE t AS SELECT generate_series(1, 100) n")

@@ -92,7 +92,7 @@ func (v *vault) awaitBackups(what string, ok func(api.Backups) bool) (all api.Ba
 }
 
 func TestBackupRetentionAfterDataLossAndStalledStore(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	var stalled atomic.Bool
 	v := startPostgresVault(t, func(r *http.Request) bool {

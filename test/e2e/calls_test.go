@@ -170,7 +170,7 @@ func TestCallsOutliveTheirHelpers(t *testing.T) {
 }
 
 func TestInternalKeyComesAndGoes(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	const exposed = "expose: [4000]"
 	s := startTiers(t, "comes", exposed)

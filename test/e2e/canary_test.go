@@ -133,7 +133,7 @@ func errString(err error) string {
 
 // The instance keeps passing its health check.
 func TestAnInstanceThatFailsOnlyForClientsIsReplaced(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	s := startNamed(t, "erring", four)
 	before := s.ready(4)
@@ -156,7 +156,7 @@ func TestAnInstanceThatFailsOnlyForClientsIsReplaced(t *testing.T) {
 
 // TestNewLimitsNeedNoNewContainers changes limits under load.
 func TestNewLimitsNeedNoNewContainers(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	s := startNamed(t, "resized", four)
 	before := s.ready(4)
@@ -175,7 +175,7 @@ func TestNewLimitsNeedNoNewContainers(t *testing.T) {
 // Inspect nginx's configuration while one instance is warm and the other is
 // not.
 func TestSlowStartOfNewInstance(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	keys := `    deploy: {replicas: 1, resources: {limits: {cpus: "0.2", memory: 64M}}}
 `

@@ -58,7 +58,7 @@ services:
 `
 
 func TestDevelopmentValuesDoNotReachProduction(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	l := newCheckout(t, map[string]string{
 		"docker-compose.prod.yml": frontFile + "    image: IMAGE\n    environment: [DB_PASSWORD]\n",
@@ -112,7 +112,7 @@ func TestDirectoryTravelsWithRevision(t *testing.T) {
 }
 
 func TestUpKeepsTheLastBuild(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	l := newCheckout(t, map[string]string{
 		"docker-compose.prod.yml": frontFile + "    image: localhost:1/PROJECT\n    build: .\n    environment: [COLOR]\n",

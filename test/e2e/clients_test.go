@@ -29,7 +29,7 @@ import (
 // clients spoof their identity. The test covers both ways of updating nginx's
 // upstreams. One client or URL must never harm another.
 func TestClientsAreIsolatedFromFailures(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := buildApp(t)

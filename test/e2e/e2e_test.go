@@ -30,7 +30,7 @@ func fixed(n int) string {
 
 // This test is not parallel, because it scales by CPU usage and needs CPU to spare.
 func TestScaleOutAndScaleInLoseNoRequests(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	s := start(t, scaled)
 	s.ready(1)
 	load, end := s.load(demo.LoadOptions{Open: true, Rate: 5, Fresh: 0.5, Methods: []demo.Method{{Name: "GET", Weight: 3}, {Name: "POST", Weight: 1}}})
@@ -248,7 +248,7 @@ func TestForeignContainersAndPortsAreLeftAlone(t *testing.T) {
 }
 
 func TestARigThatIsClosedLeavesNothingEvenOfADeadDaemon(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	s := start(t, fixed(1))
 	s.ready(1)

@@ -53,7 +53,7 @@ func (s *site) writeHistory(span, step time.Duration, use func(ago time.Duration
 // Before and after an edit of the scaling settings, the real binary shows what
 // they would have done over the last day.
 func TestScalingPreviewUsesRecordedLoad(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

@@ -29,7 +29,7 @@ func (s *site) awaitScaledToZero(service string) {
 }
 
 func TestAWorkerSleepsWhileItsQueueIsEmpty(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	_, image := build(t)
 	s := startStorageSite(t, func(project string) string {

@@ -115,7 +115,7 @@ func TestBundledApplicationKeepsItsFiles(t *testing.T) {
 
 // A volume keeps the files of the image that first filled it.
 func TestVolumeThatHidesNewFilesIsReportedAndReplaced(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	first, second := bundledImage(t, "a"), bundledImage(t, "b")
 	file := func(image, keys string) string {

@@ -26,7 +26,7 @@ func (s *site) migrated(image, environment, script string) string {
 // TestAJobRunsBeforeTheApp covers a migration that succeeds, one that fails,
 // and a daemon that is killed during one.
 func TestAJobRunsBeforeTheApp(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	n, keys := replicated()
 	s := start(t, keys)

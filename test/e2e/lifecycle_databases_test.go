@@ -56,7 +56,7 @@ func (s *site) outlastsTimeout(i state.Instance, release func()) {
 }
 
 func TestSlowPostgresInitAndRecoveryAreNotInterrupted(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := runs(t, binary, "services:\n"+scriptService("bystander", image, untilSignaled))
@@ -99,7 +99,7 @@ func TestSlowPostgresInitAndRecoveryAreNotInterrupted(t *testing.T) {
 }
 
 func TestRedisGetsTimeToSaveAndLoad(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := dbtest.RedisImage(t)

@@ -159,7 +159,7 @@ func TestRollbackKeepsWorkerSupervised(t *testing.T) {
 }
 
 func TestWorkerThatExitsStaysDownAndIsReported(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	file := func(script, longRunning string) string {
@@ -192,7 +192,7 @@ func TestWorkerThatExitsStaysDownAndIsReported(t *testing.T) {
 }
 
 func TestRemovedServiceStopsWithItsOwnGracePeriod(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	kept := "services:\n" + scriptService("keeper", image, untilSignaled)
@@ -215,7 +215,7 @@ func TestRemovedServiceStopsWithItsOwnGracePeriod(t *testing.T) {
 }
 
 func TestHungScheduledJobIsReported(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := runs(t, binary, "services:\n"+

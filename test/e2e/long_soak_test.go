@@ -41,7 +41,7 @@ const (
 //
 //	make soak DURATION=30m
 func TestLongRequestsSurviveScalingAndDeploys(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	testenv.OnRequest(t, *soakDuration > 0, "-soak.duration")
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

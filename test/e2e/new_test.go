@@ -17,7 +17,7 @@ import (
 // A project with its own nginx runs as new --from writes it. A file of the
 // maximum size then deploys.
 func TestConvertedProjectRuns(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	p := newProxied(t, "new")
 	original := fmt.Sprintf(`services:

@@ -112,7 +112,7 @@ func (s *site) raised() []string {
 
 // Many kinds of outages happen concurrently and are then resolved.
 func TestAlertsForServiceOutagesAreSentOnce(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	box := &inbox{got: map[string][]string{}}
 	binary, image := build(t)

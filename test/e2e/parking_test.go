@@ -52,7 +52,7 @@ func (s *site) lateResumptions() (late int) {
 }
 
 func TestParkedInstancesServeAgainAndLoseNothing(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	s := startNamed(t, "parked", parking)
 	s.ready(1)

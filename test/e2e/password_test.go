@@ -33,7 +33,7 @@ func buildAppWithPsql(t *testing.T) string {
 
 // The statements come from the manual, so that the documented recipe is the tested one.
 func TestPasswordRotation(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	build(t)
 	page, err := os.ReadFile("../../docs/passwords.md")

@@ -175,7 +175,7 @@ func TestSideProjectRunsAlongsideTheMainProject(t *testing.T) {
 }
 
 func TestPreviewSleepsWithoutContainersAndExpires(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	main, preview := newStorefronts(t)
 	preview.cli("revision 1", "up", "--expire", "1d")

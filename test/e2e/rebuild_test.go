@@ -16,7 +16,7 @@ import (
 
 // TestRebuild brings back a project of which only the files and a release's backups are left.
 func TestRebuild(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	tools, laptop := toolImage(t), t.TempDir()

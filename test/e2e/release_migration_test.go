@@ -13,7 +13,7 @@ import (
 const twoReplicas = "    deploy: {replicas: 2, update_config: {monitor: 1s}}\n"
 
 func TestOldVersionIsRepairedAndScaledOutDuringMigration(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	g := newGated(t, "repaired")
 	g.setLoad(1)
@@ -38,7 +38,7 @@ func TestOldVersionIsRepairedAndScaledOutDuringMigration(t *testing.T) {
 }
 
 func TestPromotionWaitsForMigration(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	g := newGated(t, "promoted")
 	g.control.Open("migrate-v1")
@@ -67,7 +67,7 @@ func TestPromotionWaitsForMigration(t *testing.T) {
 }
 
 func TestSecondDeployWaitsForRunningMigration(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	g := newGated(t, "queued")
 	g.control.Open("migrate-v1")
@@ -104,7 +104,7 @@ func TestSecondDeployWaitsForRunningMigration(t *testing.T) {
 
 // Each version responds only to its own health check path.
 func TestOldInstancesKeepTheirHealthCheckDuringRelease(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	g := newGated(t, "checked")
 	file := func(version string) string {

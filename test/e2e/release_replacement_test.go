@@ -13,7 +13,7 @@ import (
 
 // The host has memory for three instances, and the load needs four.
 func TestRolloutAndRollbackFinishWithFullMemory(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	g := newGated(t, "crowded")
 	g.launch("services:\n  idle: {image: \"" + g.image + "\", restart: always, deploy: {replicas: 0}}\n")
@@ -55,7 +55,7 @@ func TestRolloutAndRollbackFinishWithFullMemory(t *testing.T) {
 
 // The scheduler continues after SIGTERM until the test lets it exit.
 func TestStopFirstNeverOverlaps(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	g := newGated(t, "scheduler")
 	file := func(version string) string {
@@ -96,7 +96,7 @@ func TestStopFirstNeverOverlaps(t *testing.T) {
 
 // A new version crashes at startup until the test opens its gate.
 func TestPausedReleaseKeepsGoodRevisionUntilResumed(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	g := newGated(t, "halted")
 	const keys = byLoad + "    deploy: {update_config: {monitor: 1s, failure_action: pause}}\n"

@@ -25,7 +25,7 @@ import (
 // A renamed service loses no request, and a release that passes its health check but
 // fails its clients is rolled back.
 func TestReleasesAsClientsSeeThem(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	const keys = `    deploy: {replicas: 1, resources: {limits: {cpus: "0.2", memory: 64M}}, update_config: {monitor: 1s}}
 `
@@ -106,7 +106,7 @@ func removeRepository(t *testing.T, repository string) {
 // Covers an image's health check, a redirected check, a crashed instance's log and a tag
 // that moves in its registry.
 func TestImagesChecksAndLogsOfReleases(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, base := build(t)
 	var current atomic.Pointer[registrytest.Registry]

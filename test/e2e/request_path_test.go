@@ -135,7 +135,7 @@ func (s pathSite) staysIn(phase state.Phase, id string) {
 }
 
 func TestReadinessAndRequestsDoNotDependOnTheUserlandProxy(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	s := newPathSite(t, "unproxied")
 	s.define(`environment: {PLAIN: "1", GATE: /shared/listen}`)
@@ -175,7 +175,7 @@ func TestReadinessAndRequestsDoNotDependOnTheUserlandProxy(t *testing.T) {
 }
 
 func TestReusedAddressGetsNoRequestsWhileTheDaemonIsDown(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	for _, loss := range []string{"crash", "disconnect"} {
 		t.Run(loss, func(t *testing.T) {

@@ -68,7 +68,7 @@ func TestAServiceThatOnlyWaitsScalesByItsRequests(t *testing.T) {
 // The workers receive no requests. They scale on the queue length reported by a
 // command run in one of them.
 func TestWorkersScaleByTheirQueue(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")
@@ -119,7 +119,7 @@ services:
 
 // TestQueuedRequestsAreShown sends seven long requests to two workers.
 func TestQueuedRequestsAreShown(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	s := newSite(t, binary, "1s")

@@ -26,7 +26,7 @@ func (r *runbookReader) next(output string, placeholders ...string) {
 }
 
 func TestDatabaseRunbooks(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	s := startStorageSite(t, func(project string) string {

@@ -45,7 +45,7 @@ func (s *site) decides(service string, count int, reason autoscale.Reason) {
 
 // The instances are always busy, and always use two thirds of their memory limit.
 func TestScaleInDespiteFixedMemoryFootprint(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	s := runs(t, binary, `services:
@@ -70,7 +70,7 @@ func TestScaleInDespiteFixedMemoryFootprint(t *testing.T) {
 // TestScaleOutAlongsideServiceThatFillsHost has a worker without a limit use all CPUs.
 // It is not parallel, because a full host keeps the services of other tests from scaling out.
 func TestScaleOutAlongsideServiceThatFillsHost(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	binary, _ := build(t)
 	s := runs(t, binary, fmt.Sprintf(`services:
   worker:
@@ -88,7 +88,7 @@ func TestScaleOutAlongsideServiceThatFillsHost(t *testing.T) {
 
 // The service never responds before its clients time out.
 func TestScaleOutCountsClientTimeouts(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	image := buildApp(t)
@@ -130,7 +130,7 @@ func (s *site) impatient(path string, rate float64, timeout time.Duration) (stop
 // The release passes its health check but never responds to clients. The test runs alone, because
 // missing responses do not count against a canary while its host is overloaded.
 func TestACanaryThatHangsIsRemoved(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	binary, _ := build(t)
 	file := `services:
   backend:
@@ -146,7 +146,7 @@ func TestACanaryThatHangsIsRemoved(t *testing.T) {
 
 // Requests queue up until nginx runs out of connections.
 func TestAFullNginxIsReported(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	s := runs(t, binary, `services:

@@ -181,7 +181,7 @@ func TestHostBootedFromSnapshot(t *testing.T) {
 
 // TestStateDirectoryIsPutBack follows the manual's way back from an upgrade on a single host.
 func TestStateDirectoryIsPutBack(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	for name, later := range map[string]string{"retained": "SELECT 1", "recycled": "CHECKPOINT"} {
 		t.Run(name, func(t *testing.T) {

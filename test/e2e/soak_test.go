@@ -27,7 +27,7 @@ var (
 //
 //	go test ./test/e2e -run TestSoak -soak.scales=50 -soak.deploys=20 -soak.kills=10 -v -timeout 30m
 func TestSoak(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	testenv.OnRequest(t, *soakScales+*soakDeploys+*soakKills > 0, "-soak.scales, -soak.deploys or -soak.kills")
 	binary, image := build(t)
 	s := startWith(t, binary, image, rolling, "1s")

@@ -72,7 +72,7 @@ const builtOnly = `services:
 
 // Deploy the stacks one after another, as up does.
 func TestRealisticComposeFilesRun(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")
@@ -172,7 +172,7 @@ func removeImages(t testing.TB, pattern string) {
 // TestAPrivateRegistry checks that pulls use the credentials from docker login
 // and report progress.
 func TestAPrivateRegistry(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	r := registrytest.New(t)

@@ -269,7 +269,7 @@ func TestServiceWaitsForMissingStorage(t *testing.T) {
 
 // An image of another vendor stores its data elsewhere, and would start empty.
 func TestImageWithAnotherDataVolumeIsRolledBack(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	image := dbtest.PostgresImage(t)
 	s := startStorageSite(t, func(project string) string {

@@ -26,7 +26,7 @@ func (s *site) staysAtOne(service, text string, has bool) {
 
 // The worker holds two thirds of its memory, and its health check fills the CPU limit for three seconds.
 func TestIdleWorkerDoesNotScaleOut(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, _ := build(t)
 	s := runs(t, binary, `services:
@@ -53,7 +53,7 @@ func TestIdleWorkerDoesNotScaleOut(t *testing.T) {
 
 // The worker computes for a few seconds, and then fills its memory between two samples.
 func TestKillForMemoryScalesOut(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := runs(t, binary, `services:

@@ -26,7 +26,7 @@ http {
 `
 
 func TestBrokenBackendBehindAFrontEnd(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

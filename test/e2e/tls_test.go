@@ -68,7 +68,7 @@ func (s *site) get(host string, trust *x509.CertPool) (body string, leaf *x509.C
 // Certificates that live for two minutes are renewed under load by the real
 // daemon, and no fresh connection fails.
 func TestShortLivedCertificatesUnderLoad(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	s := start(t, "    deploy: {replicas: 2}")
 	image := built.image

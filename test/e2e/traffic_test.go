@@ -16,7 +16,7 @@ import (
 
 // nginx generates the response while a service has no instance.
 func TestResponsesOfNginxCountForTheirService(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	t.Parallel()
 	binary, image := build(t)
 	s := newSite(t, binary, "1s")

@@ -48,7 +48,7 @@ func (s *scene) expectMembersOnly(when string, h, member, neighbor *hosts.Host) 
 
 // TestPortsAndAddresses checks the port filter while a cluster grows, changes its addresses and shrinks.
 func TestPortsAndAddresses(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	s := bootWith(t, 3, false)
 	s.install()
 	first, second, neighbor := s.Hosts[0], s.Hosts[1], s.Hosts[2]
@@ -144,7 +144,7 @@ sed -i 's/ CAP_NET_ADMIN//' /etc/systemd/system/supervisord.service; systemctl d
 
 // TestDatabaseFollowsAddresses moves three hosts with a standby to another network under writes.
 func TestDatabaseFollowsAddresses(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	p := startPair(t)
 	primary, _, _ := p.settle()
 	// The test's own machine is not a member.

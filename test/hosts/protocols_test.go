@@ -54,7 +54,7 @@ configs:
 // TestProtocols keeps clients of every protocol busy on two hosts, also during a release. One host's nginx
 // reads its instances with Lua, and the other one reloads.
 func TestProtocols(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	s := bootWith(t, 2, false)
 	s.installDaemon()
 	first, second := s.Hosts[0], s.Hosts[1]

@@ -11,7 +11,7 @@ import (
 
 // TestSwitchCarriesSettings checks what a switch retains, and that the commands name what it loses.
 func TestSwitchCarriesSettings(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	p := startPair(t)
 	primary, _, third := p.settle()
 	p.awaitQuery(third, "db", "CREATE UNLOGGED TABLE IF NOT EXISTS carts (id int)", "")

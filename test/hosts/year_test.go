@@ -53,7 +53,7 @@ func yearDeck() (deck []yearKind) {
 //
 // It continues after a failed step if the cluster recovers. A signal ends it after the current step.
 func TestYear(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	testenv.OnRequest(t, *yearSteps > 0, "-year.steps")
 	deck := yearDeck()
 	if len(deck) == 0 {

@@ -58,7 +58,7 @@ type life struct {
 // Debian's Docker and nginx packages. No step fails for being slow; the only
 // timeout is the test's own.
 func TestVM(t *testing.T) {
-	testenv.Release(t)
+	testenv.Full(t)
 	l := &life{T: t, deb: os.Getenv("SUPERVISORD_DEB")}
 	testenv.OnRequest(t, l.deb != "", "make test-vm")
 	l.next = later(t, l.deb)

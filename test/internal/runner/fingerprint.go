@@ -23,6 +23,8 @@ const (
 	embeddedPage = "docs/runbooks.md"
 	// versionsPage has the table from which package releases takes the earlier versions.
 	versionsPage = "docs/reference/compatibility.md"
+	// versionFile declares the version number, which no pass depends on.
+	versionFile = "cmd/supervisord/internal/cli/version.go"
 	// tooling runs the tests, and does not decide what they check.
 	tooling = `(\.github|test/internal/(runner|mutants))/.*`
 )
@@ -55,6 +57,9 @@ func readSource(module fs.FS) (*source, error) {
 			return nil
 		}
 		data, err := fs.ReadFile(module, name)
+		if name == versionFile {
+			data = regexp.MustCompile(`(?m)^const versionNumber = .*`).ReplaceAll(data, nil)
+		}
 		src.sums[name] = sha256.Sum256(data)
 		if dir := path.Dir(name); strings.HasSuffix(name, "_test.go") {
 			src.testFiles[dir] = append(src.testFiles[dir], string(data))

@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -77,6 +79,24 @@ func TestPassLastsWhileTheProductAndItsTestsAreUnchanged(t *testing.T) {
 		}
 		if left != tc.left {
 			t.Errorf("after a change of %s, the stages %q are left, want %q\n%s", tc.file, left, tc.left, tc.text)
+		}
+	}
+}
+
+func TestPassOutlastsTheVersionNumber(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(root, versionFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	module, stages := twoStages()
+	cache := t.TempDir()
+	module[versionFile] = &fstest.MapFile{Data: text}
+	mustRecord(t, mustOpen(t, module, cache), true, stages...)
+	for before, left := range map[string]int{`versionNumber = "`: 0, `json:"`: len(stages)} {
+		edited := strings.Replace(string(text), before, before+"9", 1)
+		module[versionFile] = &fstest.MapFile{Data: []byte(edited)}
+		if got := len(mustOpen(t, module, cache).left(stages)); got != left || edited == string(text) {
+			t.Errorf("after an edit at %s, %d stages are left, want %d", before, got, left)
 		}
 	}
 }

@@ -93,6 +93,11 @@ func run(ctx context.Context, args []string) error {
 		defer r.progress.begin("compiling")()
 		return r.compile(ctx, all[0])
 	}
+	lock, err := lockMachine(r.cache)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	err = r.summarize(r.runStages(ctx, stages))
 	if last == testenv.TierFull {
 		r.progress.printf("SEED=%d repeats the cases of this run.", seed)

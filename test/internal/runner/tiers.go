@@ -61,32 +61,25 @@ func ciStages(c catalog, cores int) []stage {
 	})
 }
 
-// releaseStages returns what a release must pass after the gate. Every seed is fixed.
+// releaseStages returns what a release must pass after the gate: the tests of the guarantees, and those of failover,
+// faults, setup and upgrades. Every seed is fixed.
 func releaseStages(c catalog, cores int) []stage {
 	c = c.where(upTo(testenv.TierRelease))
 	all := []stage{
 		simStage("scenarios-release", c.where(named("TestSimGenerated")), 101, 200),
 		simStage("collisions-release", c.where(named("TestSimCollisions")), 1001, eachPair),
-		realStage("year", c, "TestYear", "-year.steps=36 -year.seed=1"),
-		realStage("switch-settings", c, "TestSwitchCarriesSettings", ""),
 		realStage("maintenance", c, "TestMaintenance", "-hosts.rounds=1"),
 		realStage("recovery", c, "TestRecovery|TestDatabasesInsideFilesRecovery|TestSmallDisks", ""),
 		realStage("requests", c, "TestSessionsAndJobs|TestSleepAcrossHosts", ""),
 		realStage("life-cycle", c, "TestHosts", "", buildDeb),
-		realStage("addresses", c, "TestPortsAndAddresses|TestDatabaseFollowsAddresses", ""),
 		realStage("faults", c, "TestFaults", ""),
 		realStage("failover", c, "TestFailover", ""),
 		realStage("setup", c, "TestSetupGrows|TestSetupInterrupted|TestSetupUpgrades", "-hosts.suite=trixie"),
 		realStage("upgrade", c, "TestMixedVersions", ""),
-		realStage("newest-Protocols", c, "TestProtocols", newestPlatform),
-		realStage("soak", c, "TestSoak", "-soak.scales=10 -soak.deploys=6 -soak.kills=3"),
-		realStage("soak-requests", c, "TestLongRequestsSurviveScalingAndDeploys", "-soak.duration=2m -soak.rate=200"),
-		realStage("vm", c, "TestVM", "", ".ci/install vm", buildDeb),
 		{name: "parts-release", tests: c.where(named(rareCases)), binaries: cores, parallel: 2},
-		{name: "main-job-race", tests: c.where(of(testenv.TierTest)), race: true},
 	}
 	// Initials divide the tests, so that a new test changes only one stage.
-	for n, initials := range []string{"[A-E]", "[F-Q]", "R", "[^A-R]"} {
+	for n, initials := range []string{"[A-O]", "[^A-O]"} {
 		tests := c.where(in(endToEnd), of(testenv.TierRelease), not(onRequest), named("Test"+initials+".*"))
 		all = append(all, stage{name: fmt.Sprint("e2e-release-", n+1), tests: tests, parallel: cores + 1})
 	}
@@ -98,6 +91,8 @@ func fullStages(c catalog, cores, seed int) []stage {
 	all := slices.Concat(searchStages(c, cores, seed), platformStages(c), []stage{
 		{name: "compat-full", tests: c.where(in("test/compat")), parallel: cores, cpuBound: true},
 		{name: "crashes-full", tests: c.where(named(crashTests)), parallel: 1},
+		realStage("soak", c, "TestSoak", "-soak.scales=10 -soak.deploys=6 -soak.kills=3"),
+		realStage("soak-requests", c, "TestLongRequestsSurviveScalingAndDeploys", "-soak.duration=2m -soak.rate=200"),
 		realStage("screenshots", c, "TestScreenshots", "-screenshots=../../dist/screenshots"),
 		{name: "restores", tests: c.where(named("TestInterruptedRestores")), parallel: 3},
 		{name: "guards", setup: []string{"make --no-print-directory test-guards"}, reads: everything, cpuBound: true},
@@ -117,7 +112,7 @@ func searchStages(c catalog, cores, seed int) []stage {
 		raceStage("race-full-1", c.where(in(simulation)), 10, cores),
 		raceStage("race-full-2", c.where(not(in(simulation))), 10, cores),
 		realStage("chaos", c, "TestChaos", fmt.Sprint("-chaos.duration=12m -chaos.seed=", seed)),
-		realStage("year-full", c, "TestYear", fmt.Sprint("-year.steps=10 -year.seed=", seed)),
+		realStage("year", c, "TestYear", fmt.Sprint("-year.steps=36 -year.seed=", seed)),
 		{name: "fuzz", setup: []string{`.ci/fuzz "${FUZZ_SECONDS:-300}"`}, reads: everything},
 	}
 	// No simulation plays more than 10,000 seeds, so two searches share none.
@@ -147,6 +142,8 @@ func platformStages(c catalog) (all []stage) {
 	all = append(all,
 		realStage("newest-Engine", c, "TestEngine", newestPlatform),
 		realStage("newest-Nginx", c, "TestNginx", newestPlatform),
+		realStage("newest-Protocols", c, "TestProtocols", newestPlatform),
+		realStage("vm", c, "TestVM", "", ".ci/install vm", buildDeb),
 		realStage("oldest-Setup", c, "TestSetup", "-hosts.suite=bullseye"),
 		realStage("cloud-init", c, "TestCloudInit", "-vm.suite=trixie", ".ci/install vm"))
 	for n, s := range all {
