@@ -34,6 +34,7 @@ type assetsView struct {
 	Routes []assetRoute
 	// Bound lists the servers of the only upstream of a site that binds clients. The
 	// client's own server must come first, and only nginx can compute which one that is.
+	// A missing asset may therefore be tried on every server.
 	Bound []Server
 }
 

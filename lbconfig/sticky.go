@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// stickyView is the data for sticky.tmpl.
+// stickyView is the data for sticky.tmpl. Without the Lua module, hosts reload up to a second apart, which can
+// move the first clients of a new instance.
 type stickyView struct {
 	// Tag distinguishes the services that share a hostname. It ends the name of nginx's cookie,
 	// and starts each token.

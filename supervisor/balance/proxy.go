@@ -24,6 +24,7 @@ const (
 
 // UntrustedProxy returns the address that sent most of the recent requests, if it sets
 // X-Forwarded-For and is not in trusted_proxies. Otherwise it returns "".
+// It cannot detect traffic that is spread over several proxies.
 func (b *Nginx) UntrustedProxy(now time.Time) (string, error) {
 	// nginx logs the peer's address there for each request whose header it drops.
 	forwarded := nginx.ForwardedLog(b.AccessLog)

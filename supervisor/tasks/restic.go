@@ -177,7 +177,8 @@ func (h *hostTools) verify(ctx context.Context, w *work, a archive) error {
 
 // prune removes the snapshots of the backups that a prune task names, and those of backups
 // that were interrupted. It runs before their manifests are removed, so that it can be repeated.
-// It skips the targets that the witness could not check.
+// It skips the targets that the witness could not check. On a full disk, partial data remains
+// until the next prune, which needs space for a lock and an index.
 func (f resticFormat) prune(ctx context.Context, c state.Cluster, t state.Task, unchecked map[string]error) error {
 	done := map[[2]string]bool{}
 	var errs []error

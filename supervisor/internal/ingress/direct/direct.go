@@ -6,6 +6,9 @@
 // process and to its network interface. The process exits and the interface is deleted
 // before Docker releases the address. Each user of a route checks that both exist, and
 // therefore depends neither on Docker's events nor on a running daemon.
+//
+// An adopted container has no route. An nginx that cannot see the host's processes, as with
+// hidepid, uses the published address.
 package direct
 
 import (

@@ -170,6 +170,7 @@ func hostedZone(ctx context.Context, client *route53.Client, name string) (strin
 		return "", errors.New("the account has no hosted zone with this name")
 	}
 	if len(zones) > 1 {
+		// Prefer a public zone to a private zone with the same name.
 		zones = slices.DeleteFunc(zones, func(z types.HostedZone) bool { return z.Config != nil && z.Config.PrivateZone })
 	}
 	if len(zones) != 1 {

@@ -52,7 +52,8 @@ const sessionsQuery = sessionsView + `SELECT coalesce(json_agg(json_build_object
 	'Maintains', pid IN (SELECT pid FROM l WHERE mode = 'ShareUpdateExclusiveLock' AND pid IS NOT NULL)) ORDER BY pid), '[]')
 FROM s WHERE wait IS NOT NULL OR pid IN (SELECT unnest(blockers) FROM s);`
 
-// cancelQuery checks for blockers again as its last step before the signal.
+// cancelQuery checks for blockers again as its last step before the signal. The signal can still
+// hit a statement that has just acquired its lock.
 const cancelQuery = sessionsView + `SELECT CASE WHEN cardinality(pg_blocking_pids(pid)) > 0 THEN pg_cancel_backend(pid) END
 FROM s WHERE pid = %d AND wait = convert_from(decode('%x', 'hex'), 'UTF8') AND for_table
 AND EXISTS (SELECT FROM s o WHERE o.backend_type = 'client backend' AND s.pid = ANY (o.blockers));`
@@ -78,7 +79,8 @@ type postgres struct {
 	backups *admin.Server
 }
 
-// Opener returns the Options.Open for containers.
+// Opener returns the Options.Open for containers. If the server requires a password from 127.0.0.1, the polls
+// are slower, and need a free connection and PostgreSQL 13 or later.
 func Opener(containers admin.Containers) func(context.Context, state.Instance, state.Service) (Server, error) {
 	return func(ctx context.Context, i state.Instance, s state.Service) (Server, error) {
 		connect := func(ctx context.Context) *admin.Server {
