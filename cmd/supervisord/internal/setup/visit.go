@@ -23,7 +23,7 @@ func Visit(ctx context.Context, h *Host, hostname string, dial Dial) (warnings [
 	}
 	if strings.Contains(out, "no-lua") {
 		warnings = append(warnings, "nginx on "+h.Name+" lacks the Lua module, so it reloads whenever instances change, "+
-			"holds no requests during an overload, and lets no site sleep; Debian and Ubuntu 24.04 or later have libnginx-mod-http-lua")
+			"queues no requests during an overload, and lets no site sleep; Debian and Ubuntu 24.04 or later have libnginx-mod-http-lua")
 	}
 	if !strings.Contains(out, "http") {
 		return warnings, nil
