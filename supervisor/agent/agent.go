@@ -230,8 +230,9 @@ const connectPollInterval = 50 * time.Millisecond
 
 // Containers returns this cluster's containers on this host as last seen.
 func (a *Agent) Containers() []Container {
-	l, _ := a.view.local(a.Host, time.Now())
-	return l.Containers
+	a.view.mu.Lock()
+	defer a.view.mu.Unlock()
+	return a.view.sorted()
 }
 
 // Listed reports whether Docker has listed the containers, without which Containers is

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -59,12 +58,17 @@ func newView() *view {
 func (v *view) local(host string, now time.Time) (Local, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	l := Local{Host: host, Unhealthy: maps.Clone(v.unhealthy), Healthy: maps.Clone(v.healthy), Now: now}
-	for _, c := range v.containers {
-		l.Containers = append(l.Containers, c.Container)
-	}
-	slices.SortFunc(l.Containers, func(a, b Container) int { return cmp.Compare(a.ID, b.ID) })
+	l := Local{Host: host, Containers: v.sorted(), Unhealthy: maps.Clone(v.unhealthy), Healthy: maps.Clone(v.healthy), Now: now}
 	return l, v.synced
+}
+
+// sorted returns the containers in the order of their IDs. The caller must hold v.mu.
+func (v *view) sorted() (all []Container) {
+	all = slices.Grow(all, len(v.containers))
+	for _, id := range slices.Sorted(maps.Keys(v.containers)) {
+		all = append(all, v.containers[id].Container)
+	}
+	return all
 }
 
 func (v *view) get(instance string) (Container, bool) {

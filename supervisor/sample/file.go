@@ -3,6 +3,7 @@ package sample
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"syscall"
 )
@@ -21,6 +22,22 @@ func openFile(path string) (*file, error) {
 		return nil, &os.PathError{Op: "open", Path: path, Err: err}
 	}
 	return &file{fd, path}, nil
+}
+
+// Read implements io.Reader, for tables that the kernel returns one page at a time.
+func (f *file) Read(p []byte) (int, error) {
+	for {
+		n, err := syscall.Read(f.fd, p)
+		switch {
+		case err == syscall.EINTR:
+		case err != nil:
+			return 0, &os.PathError{Op: "read", Path: f.path, Err: err}
+		case n == 0 && len(p) > 0:
+			return 0, io.EOF
+		default:
+			return n, nil
+		}
+	}
 }
 
 // close ignores errors, which do not matter for a file that was only read.

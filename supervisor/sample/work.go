@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -27,6 +26,8 @@ const (
 	maxJobAge = 24 * time.Hour
 	// maxUnixTable limits the bytes read from a container's table, which is enough for 10,000 sockets.
 	maxUnixTable = 1 << 20
+	// usualUnixTable is the initial size of the buffer. Most tables have only a header.
+	usualUnixTable = 512
 )
 
 // work is what a container would lose if it were stopped.
@@ -104,8 +105,8 @@ func (s *Sampler) Clients(pid int) (int, error) {
 }
 
 // jobsByInode maps the inode of each job's socket to the job's name.
-func (s *Sampler) jobsByInode(pid int) (jobs map[string]string, err error) {
-	file, err := os.Open(filepath.Join(s.proc, strconv.Itoa(pid), "net", "unix"))
+func (s *Sampler) jobsByInode(pid int) (map[string]string, error) {
+	file, err := openFile(filepath.Join(s.proc, strconv.Itoa(pid), "net", "unix"))
 	if errors.Is(err, syscall.ESRCH) || errors.Is(err, syscall.EINVAL) {
 		// The process is exiting.
 		return nil, fs.ErrNotExist
@@ -113,14 +114,15 @@ func (s *Sampler) jobsByInode(pid int) (jobs map[string]string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	jobs = map[string]string{}
+	defer file.close()
+	jobs := map[string]string{}
 	for key := range s.declared.Range {
 		if job, _ := key.(*declaredJob); job.pid == pid {
 			jobs[fmt.Sprintf("%p", job)] = job.name
 		}
 	}
 	lines := bufio.NewScanner(io.LimitReader(file, maxUnixTable))
+	lines.Buffer(make([]byte, usualUnixTable), bufio.MaxScanTokenSize)
 	for lines.Scan() {
 		// A line such as "00000000b10e5b1c: 00000002 00000000 00000000 0001 01 50896 @name" ends
 		// with the inode and the address.
