@@ -18,7 +18,7 @@ import (
 
 // patient is an instance that can fall sick. /bad always fails, /report is always slow, and /a.js always works.
 type patient struct {
-	fails, hangs atomic.Bool
+	fails, hangs, drops atomic.Bool
 	// got counts all requests, and hurt those that met the sickness.
 	got, hurt atomic.Int64
 }
@@ -53,6 +53,8 @@ func startWard(t *testing.T, instances int, edit ...func(*lbconfig.Site)) *ward 
 			case p.hangs.Load():
 				p.hurt.Add(1)
 				<-released
+			case p.drops.Load():
+				panic(http.ErrAbortHandler)
 			case p.fails.Load():
 				p.hurt.Add(1)
 				out.WriteHeader(http.StatusInternalServerError)

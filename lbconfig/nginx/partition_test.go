@@ -1,8 +1,12 @@
 package nginx_test
 
 import (
+	"context"
 	"net/http"
 	"testing"
+
+	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/lbconfig"
 )
 
 func TestUnfitHostFailsOnlyItsHealthCheck(t *testing.T) {
@@ -35,5 +39,23 @@ func TestUnreachableInstanceIsTheLastResort(t *testing.T) {
 				t.Fatalf("%d from %q, want %q", a.StatusCode, a.body, want)
 			}
 		}
+	}
+}
+
+func TestRetryPrefersAnAvoidedInstanceToAnUnreachableOne(t *testing.T) {
+	w := startWard(t, 3, func(s *lbconfig.Site) {
+		s.Servers, s.Unreachable = s.Servers[:2], s.Servers[2:]
+		s.Ingress.Retry = lbconfig.RetryIdempotent
+	})
+	w.visit(60, "/page")
+	w.patients[0].fails.Store(true)
+	wait.Until(t, "nginx avoids the instance", func(context.Context) error {
+		w.visit(10, "/page")
+		return wait.Expect(len(w.avoided()) > 0, "nginx avoids none")
+	})
+	w.patients[0].fails.Store(false)
+	w.patients[1].drops.Store(true)
+	if status, got := w.get("/page", 1), w.patients[2].got.Load(); status != http.StatusOK || got > 0 {
+		t.Errorf("status %d, and the unreachable instance got %d requests", status, got)
 	}
 }
