@@ -16,7 +16,7 @@ func sleepObstacles(v View) (all []Problem) {
 			all = append(all, Problem{
 				Key: CannotSleep, Severity: state.SeverityWarning, Subject: about.Host.Subject(host),
 				Summary: fmt.Sprintf("%s keeps idle sites awake: %s", host, why),
-				Hint: "a site sleeps only if nginx on every host can hold its requests; check that nginx on " + host +
+				Hint: "a site sleeps only if nginx on every host can queue its requests; check that nginx on " + host +
 					" is running with its Lua module, and that no custom directive uses access_by_lua or include",
 			})
 		}

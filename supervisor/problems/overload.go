@@ -46,7 +46,7 @@ func overloaded(v View, name string) []Problem {
 	if o.WaitSeconds < 1 && o.Excess < 1 {
 		return nil
 	}
-	summary := fmt.Sprintf("%s is overloaded and nginx holds %d of its requests", name, o.Held)
+	summary := fmt.Sprintf("%s is overloaded and nginx queues %d of its requests", name, o.Held)
 	limit, hint := overloadLimit(v, name)
 	by := "route"
 	switch {

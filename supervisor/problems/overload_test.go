@@ -19,7 +19,7 @@ func TestOverloadNamesThresholdsThatAddNoInstance(t *testing.T) {
 
 func TestOverloadNamesWhatIsHeld(t *testing.T) {
 	for want, o := range map[string]Overload{
-		"holds 40 of its requests;":                    {},
+		"queues 40 of its requests;":                   {},
 		"requests, mainly those for GET /archive/:id;": {Route: "GET /archive/:id"},
 		"requests, mainly those from 192.0.2.7; ":      {Client: "192.0.2.7"},
 	} {
