@@ -32,8 +32,8 @@ type nameChecker interface {
 type recheck struct {
 	cluster Cluster
 	network nameChecker
-	// astray holds the time of each name's last failed check, and demanded that of its last early order.
-	astray, demanded map[string]time.Time
+	// misdirected holds the time of each name's last failed check, and demanded that of its last early order.
+	misdirected, demanded map[string]time.Time
 }
 
 // leadRechecks checks the names whose orders have failed until ctx is canceled.
@@ -51,7 +51,7 @@ func (k *Certifier) leadRechecks(ctx context.Context) error {
 
 func (r *recheck) once(ctx context.Context) error {
 	c, _ := r.cluster.Current()
-	astray := map[string]time.Time{}
+	misdirected := map[string]time.Time{}
 	// A side project must not choose the addresses to which the leader connects.
 	for h := range c.Main().Spec.SecureHosts() {
 		order, _ := c.CertOrders.Get(h.Name)
@@ -59,13 +59,13 @@ func (r *recheck) once(ctx context.Context) error {
 			continue
 		}
 		if r.network.Check(ctx, c.ID, lbconfig.Ingress{Hosts: []string{h.Name}}, h.Name) != "" {
-			astray[h.Name] = r.cluster.Now()
+			misdirected[h.Name] = r.cluster.Now()
 			continue
 		}
 		now := r.cluster.Now()
-		failed, hasFailed := r.astray[h.Name]
+		failed, hasFailed := r.misdirected[h.Name]
 		if hasFailed && now.Sub(failed) < propagation {
-			astray[h.Name] = failed
+			misdirected[h.Name] = failed
 			continue
 		}
 		// The check took time, in which a regular order may have started or succeeded.
@@ -80,7 +80,7 @@ func (r *recheck) once(ctx context.Context) error {
 		}
 		r.demanded[h.Name] = now
 	}
-	r.astray = astray
+	r.misdirected = misdirected
 	return nil
 }
 
