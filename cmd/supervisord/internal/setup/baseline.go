@@ -17,10 +17,9 @@ const (
 	lowErrorRatio  = 0.05
 	highErrorRatio = 0.1
 	// minErrorRate is in errors per second. A status covers a few seconds, so on a quiet site the baseline
-	// can miss the usual errors, and one error can exceed highErrorRatio.
+	// can miss the usual errors, and one error can exceed highErrorRatio. Even a ratio of 100% proves
+	// nothing there, because a monitor of a broken path produces it.
 	minErrorRate = 1
-	// outageErrorRatio counts at any rate. An occasional error only restarts the probation.
-	outageErrorRatio = 0.5
 
 	synchronous = "synchronous"
 )
@@ -84,10 +83,7 @@ func (b baseline) checkNoLoss(after view) error {
 
 func requestsFail(s api.Service) bool {
 	ratio, measured := errorRatio(s)
-	if !measured {
-		return false
-	}
-	return ratio > outageErrorRatio || (ratio >= highErrorRatio && s.Traffic.Errors >= minErrorRate)
+	return measured && ratio >= highErrorRatio && s.Traffic.Errors >= minErrorRate
 }
 
 func errorRatio(s api.Service) (ratio float64, measured bool) {

@@ -132,7 +132,6 @@ func TestUpgradeStopsAtFirstUnhealthyHost(t *testing.T) {
 		"1 of 2 instances of web":  func(v *view) { v.Services[0].Serving = 1 },
 		"rejects the site":         func(v *view) { v.Services[0].Rejected = map[string]string{"h2": "unknown directive"} },
 		"10% of requests to web":   func(v *view) { v.Services[0].Traffic.Errors = 33 },
-		"requests to web fail":     func(v *view) { v.Services[0].Traffic = &api.Traffic{Requests: 0.25, Errors: 0.25} },
 		"instances of blog.web":    func(v *view) { v.Services[2].Serving = 0 },
 		"blog.db is building":      func(v *view) { v.standbys[1].State = "building" },
 		"db is disconnected":       func(v *view) { v.standbys[0].State = "disconnected" },
@@ -222,27 +221,19 @@ func TestAnotherVersionMustCureTheRegression(t *testing.T) {
 }
 
 func TestOccasionalErrorsOfAQuietSiteDoNotStopAnUpgrade(t *testing.T) {
-	// A status covers four seconds. The errors are the same before and after the upgrade.
-	for name, c := range map[string]struct {
-		requests float64
-		period   int64
-	}{
-		"every tenth request, at one per second":    {requests: 1, period: 10},
-		"every eighth request, at one for a status": {requests: 0.25, period: 32},
-	} {
-		quiet := func(v *view) {
-			v.Services[0].Traffic = &api.Traffic{Requests: c.requests}
-			if time.Now().Unix()%c.period >= c.period-4 {
-				v.Services[0].Traffic.Errors = 0.25
-			}
+	// Every tenth request fails, before and after the upgrade. A status covers four seconds.
+	quiet := func(v *view) {
+		v.Services[0].Traffic = &api.Traffic{Requests: 1}
+		if time.Now().Unix()%10 >= 6 {
+			v.Services[0].Traffic.Errors = 0.25
 		}
-		hosts := form(bare(3), "0.9.0")
-		for _, h := range hosts {
-			h.Shell = &fakeHost{status: *h.Status, earlier: quiet, defect: quiet}
-		}
-		if changed, err := runSetup(t, hosts); err != nil || len(changed) != 3 {
-			t.Errorf("%s: changed %v: %v", name, changed, err)
-		}
+	}
+	hosts := form(bare(3), "0.9.0")
+	for _, h := range hosts {
+		h.Shell = &fakeHost{status: *h.Status, earlier: quiet, defect: quiet}
+	}
+	if changed, err := runSetup(t, hosts); err != nil || len(changed) != 3 {
+		t.Errorf("changed %v: %v", changed, err)
 	}
 }
 
