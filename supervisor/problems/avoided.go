@@ -26,7 +26,7 @@ func avoidedInstances(v View, name string) []Problem {
 		Summary: fmt.Sprintf("nginx avoids %s of %s: %s %s", instances(len(avoided)), name, first.Name, first.Avoided.Phrase()),
 		Hint:    "supervisord logs " + first.Name,
 	}
-	if onlyHostIsAvoided(v.Cluster, name, first.Host) {
+	if onlyHostIsAvoided(v.Cluster, name, first.Host) && (len(avoided) > 1 || v.avoidsOtherHosts(first.Host)) {
 		p.Summary = fmt.Sprintf("nginx avoids every instance of %s on host %s: %s %s", name, first.Host, first.Name, first.Avoided.Phrase())
 		p.Hint += fmt.Sprintf("; if the log shows no cause, check the network of %s, or run supervisord hosts drain %[1]s", first.Host)
 	}
@@ -47,4 +47,15 @@ func onlyHostIsAvoided(c state.Cluster, service, host string) bool {
 		servesElsewhere = servesElsewhere || i.Host != host
 	}
 	return servesElsewhere
+}
+
+// avoidsOtherHosts reports whether a host's nginx avoids an instance on another host. Packet loss hurts both
+// directions, whereas a sick instance does not.
+func (v View) avoidsOtherHosts(host string) bool {
+	for id := range v.Facts[host].Avoided {
+		if i, known := v.Cluster.Instances.Get(id); known && i.Host != host {
+			return true
+		}
+	}
+	return false
 }

@@ -13,15 +13,22 @@ import (
 func TestAvoidedInstancesNameTheirHostIfOnlyItIsAffected(t *testing.T) {
 	for _, c := range []struct {
 		// hosts has each instance's host, in uppercase if nginx avoids the instance.
-		hosts, want string
+		hosts string
+		// mutual is set if the nginx on b avoids the first instance.
+		mutual bool
+		want   string
 	}{
-		{"aaB", "every instance of web on host b"},
-		{"aBB", "every instance of web on host b"},
-		{"abB", "1 instance of web:"},
-		{"aAB", "2 instances of web:"},
-		{"aaA", "1 instance of web:"},
+		{"aaB", true, "every instance of web on host b"},
+		{"aaB", false, "1 instance of web:"},
+		{"aBB", false, "every instance of web on host b"},
+		{"abB", true, "1 instance of web:"},
+		{"aAB", true, "2 instances of web:"},
+		{"aaA", false, "1 instance of web:"},
 	} {
 		v := healthy()
+		if c.mutual {
+			v.Facts = map[string]problems.Facts{"b": {Avoided: map[string]state.Avoidance{state.InstanceID("web", 1, 1): {}}}}
+		}
 		for n, host := range strings.Split(c.hosts, "") {
 			i := state.Instance{Service: "web", Slot: n + 1, Host: strings.ToLower(host), Phase: state.Ready, PhaseAt: now.Add(-time.Hour)}
 			if host != i.Host {

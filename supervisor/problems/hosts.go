@@ -245,8 +245,7 @@ func (v View) serviceBehind(p Problem) string {
 func (v View) linkHint(host string) string {
 	const check = "check that the other host is up (supervisord hosts) " +
 		"and that the port after --peer-listen (TCP 7947 by default) is open between the hosts"
-	justLost := func(h state.Host) bool { return h.IsLost() && v.Now.Sub(h.Lost) <= noticeLag }
-	if !v.Connected || slices.ContainsFunc(slices.Collect(v.Cluster.Hosts.Values()), justLost) {
+	if !v.Connected || v.hasJustLostHost() {
 		return check
 	}
 	return check + "; if the firewall of " + host + " was started, reloaded or flushed after Docker, run supervisord hosts drain " + host +

@@ -164,6 +164,11 @@ func (v View) failingOver(host string) (services []string) {
 // noticeLag is how long before a failure is detected its symptoms may start.
 const noticeLag = 2 * time.Minute
 
+func (v View) hasJustLostHost() bool {
+	justLost := func(h state.Host) bool { return h.IsLost() && v.Now.Sub(h.Lost) <= noticeLag }
+	return slices.ContainsFunc(slices.Collect(v.Cluster.Hosts.Values()), justLost)
+}
+
 // follows reports whether p is a likely symptom of the service stranded, whose host
 // has been lost since the given time.
 func (v View) follows(p Problem, stranded string, lost time.Time) bool {

@@ -259,6 +259,11 @@ func TestFindProblems(t *testing.T) {
 			failingFor(v, 6*time.Second)
 			host(v, func(h *state.Host) { h.Lost = now.Add(-6 * time.Second) })
 		}, []string{"warning host b: host b is lost", "error service web: 20% of requests to web fail"}},
+		{"some requests fail long after a host was lost", func(v *problems.View) {
+			clients(v, 10, 2)
+			failingFor(v, 6*time.Second)
+			host(v, func(h *state.Host) { h.Lost = now.Add(-time.Hour) })
+		}, []string{"warning host b: host b is lost"}},
 		{"the rare requests of an idle service fail", func(v *problems.View) {
 			clients(v, 0.2, 0.2)
 			failingFor(v, 6*time.Second)

@@ -381,15 +381,14 @@ func (v View) lingering(a state.Alert) string {
 
 // cannotWait reports whether a problem must be shown although its alert is not due yet. That is the case if at
 // least one request a second fails, errors have lasted long enough to be recorded, and either most requests fail
-// or a lost host explains the errors.
+// or a host was just lost.
 func (v View) cannotWait(p Problem) bool {
 	_, recorded := v.Cluster.Onsets.Get(p.ID())
 	if _, raised := v.Cluster.Alerts.Get(p.ID()); p.Key != ErrorRatio || raised || !recorded {
 		return false
 	}
 	r := served.RatesOf(v.Cluster, v.Samples, p.Service)
-	hostIsLost := slices.ContainsFunc(slices.Collect(v.Cluster.Hosts.Values()), state.Host.IsLost)
-	return r.Errors >= 1 && (r.Errors > r.Requests/2 || hostIsLost)
+	return r.Errors >= 1 && (r.Errors > r.Requests/2 || v.hasJustLostHost())
 }
 
 func (v View) anyReady(name string) bool {
