@@ -118,12 +118,6 @@ supervisor/state/release.go:
     A side project would retain up to two old releases in place of the next oldest.
   'change.end: !ok':
     A missing release has no state.
-  'difference: old.Inputs != nil':
-    It affects only the names of the changed inputs in an event.
-  'difference: now.Inputs != nil':
-    It affects only the names of the changed inputs in an event.
-  'Difference.String: d.TextOnly':
-    It affects only the description of a release.
 
 supervisor/state/release_restore.go:
   'Restore.isRestoredBy: t.Kind == TaskRestore':
