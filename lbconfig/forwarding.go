@@ -125,8 +125,9 @@ func (v siteView) ProxyHeaders() string {
 }
 
 var (
-	// inert matches a comment or a string, whose braces open and close no block.
-	inert          = regexp.MustCompile(`(?m)(?:^|\s)(?:#.*|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')`)
+	// inert matches a comment or a string, whose braces open and close no block. A comment needs no space before it.
+	// inert also matches a variable in braces, so that "${uri}#top" starts no comment.
+	inert          = regexp.MustCompile(`(?m)\$\{\w+\}|[;{}]#.*|(?:^|\s)(?:#.*|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')`)
 	innermostBlock = regexp.MustCompile(`\{[^{}]*\}`)
 	setHeader      = regexp.MustCompile(`(?:^|[\s;])proxy_set_header\s+["']?([\w-]+)`)
 )
@@ -137,6 +138,9 @@ func (t Text) requestHeaders() (names []string) {
 		return nil
 	}
 	text := inert.ReplaceAllStringFunc(t.Text, func(match string) string {
+		if delimiter := match[:1]; strings.ContainsAny(delimiter, ";{}") {
+			return delimiter
+		}
 		if strings.ContainsAny(match, "{}#") {
 			return " "
 		}
