@@ -128,6 +128,9 @@ func (r *round) stopForRestore(outdated []state.Instance) string {
 		return first[0].Name + " still runs a replaced revision"
 	}
 	for _, i := range last {
+		r.makeWayForSuccessor(i)
+	}
+	for _, i := range last {
 		if r.successorsAreComing(c.Spec.Services[i.Service]) {
 			return "the earlier code of " + i.Service + " is starting"
 		}
@@ -138,13 +141,41 @@ func (r *round) stopForRestore(outdated []state.Instance) string {
 	return outdated[0].Name + " still runs a replaced revision"
 }
 
-// successorsAreComing reports whether more instances of the earlier code will be ready while the replaced code serves.
-func (r *round) successorsAreComing(s state.Service) bool {
-	if s.Stateful || s.Update.StopFirst || r.hasStatefulSidecar(s) || rollbackIsStuck(r.draft, s) {
-		return false
+// successorsBeforeSwap returns how many instances of the earlier code start while the replaced code serves. A
+// stop-first service has no extra containers, so half of them serve before the swap, and half after it.
+func (r *round) successorsBeforeSwap(s state.Service) int {
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	switch {
+	case s.Stateful || r.hasStatefulSidecar(s) || rollbackIsStuck(r.draft, s):
+		return 0
+	case !s.Update.StopFirst:
+		return scale.Wanted()
+	case s.Global || s.Update.Parallelism >= scale.Wanted():
+		return 0
+	default:
+		return scale.Wanted() / 2
+	}
+}
+
+// makeWayForSuccessor drains a stop-first instance that would serve until the swap, if a successor needs its place.
+func (r *round) makeWayForSuccessor(i state.Instance) {
+	s := r.Cluster.Spec.Services[i.Service]
+	successors := r.successorsBeforeSwap(s)
+	if !s.Update.StopFirst || successors == 0 {
+		return
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	missing := scale.Wanted()
+	if keep := scale.Wanted() - successors; len(servingUntilSwap(r.Cluster, s.Name)) > keep {
+		r.do(state.Drain{ID: i.ID, Why: "its definition changed", KeepReady: keep}, "outdated")
+	}
+}
+
+// successorsAreComing reports whether more instances of the earlier code will be ready while the replaced code serves.
+func (r *round) successorsAreComing(s state.Service) bool {
+	missing := r.successorsBeforeSwap(s)
+	if missing == 0 {
+		return false
+	}
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Active() && i.Revision == s.Hash {
 			if missing--; i.Phase != state.Ready {
@@ -152,7 +183,7 @@ func (r *round) successorsAreComing(s state.Service) bool {
 			}
 		}
 	}
-	return missing > 0 && r.findsRoom(s) && !slices.ContainsFunc(r.Cluster.Rollout.Services, r.isDownForRoom)
+	return missing > 0 && (r.leaving(s) > 0 || r.findsRoom(s)) && !slices.ContainsFunc(r.Cluster.Rollout.Services, r.isDownForRoom)
 }
 
 // findsRoom reports whether a new instance fits now or soon. A Docker that does not respond may only be restarting.

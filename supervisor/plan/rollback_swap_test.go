@@ -89,6 +89,41 @@ func TestSitesChangeTogetherWithTheSwap(t *testing.T) {
 	}
 }
 
+func TestStopFirstSiteServesUntilTheSwap(t *testing.T) {
+	for _, tc := range []struct{ replicas, parallelism, wantServing int }{{1, 1, 0}, {2, 1, 1}, {2, 2, 0}, {5, 1, 2}, {6, 2, 3}} {
+		t.Run(fmt.Sprintf("%d at a time of %d", tc.parallelism, tc.replicas), func(t *testing.T) {
+			at := func(version string) []state.Service {
+				all := shopAt(version)
+				site := &all[2]
+				site.Container.Expose, site.Replicas = []string{"80"}, tc.replicas
+				site.Update.StopFirst, site.Update.Parallelism = true, tc.parallelism
+				return all
+			}
+			w := migrated(t, at("v2")...)
+			w.release(at("v3")...)
+			w.finishRelease()
+			w.prepareRollback(0)
+			w.round()
+			w.reportLoaded()
+			for n := 0; !w.task().Committed; n++ {
+				if n == 15 {
+					t.Fatalf("the swap waits: %v", w.round())
+				}
+				w.round()
+				serving := w.serving("web")
+				if len(serving) < tc.wantServing || len(slices.Compact(serving)) > 1 {
+					t.Fatalf("round %d: web is served by %v, want at least %d of one revision", n, w.serving("web"), tc.wantServing)
+				}
+				if containers := len(slices.Collect(w.Replicas("web"))); containers > tc.replicas {
+					t.Fatalf("round %d: web has %d containers", n, containers)
+				}
+				w.ready()
+				w.gone()
+			}
+		})
+	}
+}
+
 func (w *world) cancel(service string) error {
 	k, err := plan.ChooseCancellation(w.Cluster, service, "a test")
 	if err != nil {

@@ -391,6 +391,10 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 	case s.Update.StopFirst && w.hasRoom(c, s, nil) && !w.makesRoomForJob(c, i):
 		good, _ := lastGood(c, s.Name)
 		floor -= max(1, s.Update.Parallelism, good.Update.Parallelism)
+		if len(c.Rollout.Restores) > 0 {
+			// The instances that serve before and after the swap must share the desired count.
+			floor = min(floor, scale.Desired/2)
+		}
 	case s.Update.StopFirst, isOutdated(s, i) && (!w.hasRoomAfterJobs(c, s) || w.makesRoomForJob(c, i)):
 		floor = min(floor, leastReady(c, s))
 	}
