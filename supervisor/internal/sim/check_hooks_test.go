@@ -127,7 +127,9 @@ func (m *hookModel) deed(_ *simHost, d agenttest.Deed) {
 		// A database that may have a successor is stopped immediately.
 		i, known := m.w.latest.Instances.Get(b.instance)
 		urgent := b.definition.Stateful && i.Phase != state.Draining
-		if known && !urgent && i.Role != state.RoleStandby && !b.revived && !m.ended[hookRun{b.instance, true}] {
+		// The operator who asks for a rollback with data accepts its shorter time limit.
+		_, isCutShort := m.w.latest.TimeBeforeSwap(i)
+		if known && !urgent && !isCutShort && i.Role != state.RoleStandby && !b.revived && !m.ended[hookRun{b.instance, true}] {
 			m.w.fail("pre-stop-first", "%s is stopped without its hook: %s", b.instance, i.Reason)
 		}
 	})
