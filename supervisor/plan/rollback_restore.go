@@ -157,15 +157,19 @@ func (r *round) successorsBeforeSwap(s state.Service) int {
 	}
 }
 
-// makeWayForSuccessor drains a stop-first instance that would serve until the swap, if a successor needs its place.
+// makeWayForSuccessor drains an instance that would serve until the swap, if a successor needs its place.
 func (r *round) makeWayForSuccessor(i state.Instance) {
 	s := r.Cluster.Spec.Services[i.Service]
 	successors := r.successorsBeforeSwap(s)
-	if !s.Update.StopFirst || successors == 0 {
+	if successors == 0 || s.Global {
 		return
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
-	if keep := scale.Wanted() - successors; len(servingUntilSwap(r.Cluster, s.Name)) > keep {
+	keep := scale.Wanted()
+	if s.Update.StopFirst {
+		keep -= successors
+	}
+	if len(servingUntilSwap(r.Cluster, s.Name)) > keep {
 		r.do(state.Drain{ID: i.ID, Why: "its definition changed", KeepReady: keep}, "outdated")
 	}
 }

@@ -124,6 +124,31 @@ func TestStopFirstSiteServesUntilTheSwap(t *testing.T) {
 	}
 }
 
+func TestSurplusOfReplacedCodeDoesNotHoldUpTheSwap(t *testing.T) {
+	at := func(version string, replicas int) []state.Service {
+		all := shopAt(version)
+		all[2].Container.Expose, all[2].Replicas = []string{"80"}, replicas
+		return all
+	}
+	w := migrated(t, at("v2", 2)...)
+	w.release(at("v3", 5)...)
+	w.finishRelease()
+	w.prepareRollback(0)
+	w.round()
+	w.reportLoaded()
+	for n := 0; !w.task().Committed; n++ {
+		if n == 15 {
+			t.Fatalf("the swap waits: %v", w.round())
+		}
+		if w.round(); len(w.serving("web")) < 2 {
+			t.Fatalf("round %d: web is served by %v", n, w.serving("web"))
+		}
+		w.ready()
+		w.gone()
+	}
+	w.wantServed("v2", "web")
+}
+
 func (w *world) cancel(service string) error {
 	k, err := plan.ChooseCancellation(w.Cluster, service, "a test")
 	if err != nil {
