@@ -102,6 +102,13 @@ func (d *dataModel) countedAsBackedUp(cluster state.Cluster, owner string) (all 
 			all = all.union(c.writes)
 		}
 	}
+	for _, c := range d.claims {
+		// A recovery of files leaves the directory of a database to the recovery from its own dumps.
+		isElsewhere := cluster.HomeOf(spec.Services[c.service]) != cluster.HomeOf(spec.Services[owner])
+		if isElsewhere && spec.BackupOf(c.service).OfDatabase() {
+			all = all.without(c.writes)
+		}
+	}
 	return all.without(d.givenUp)
 }
 

@@ -49,12 +49,16 @@ func (w *world) checkUnseenCrashes(c state.Cluster) {
 }
 
 // checkHalfRollback checks that a rollback with data that is stuck before a restore has replaced no code.
+// The server that loads a backup is the exception, because the replaced one may be unable to start.
 func (w *world) checkHalfRollback(c state.Cluster) {
 	stuck := c.Rollout.Paused || c.Rollout.Stalled
 	if !stuck || len(c.Rollout.Restores) == 0 {
 		return
 	}
 	for _, name := range c.Rollout.Services {
+		if name == c.Rollout.Restores[0].Service && c.Spec.BackupOf(name).OfDatabase() {
+			continue
+		}
 		for i := range c.Replicas(name) {
 			if i.Revision == c.Spec.Services[name].Hash && w.placed[i.ID].revision == c.Spec.Revision {
 				w.fail("rollback-without-its-data", "%s has the earlier code, and %s is not restored", i.ID, c.Rollout.Restores[0].Backup)
@@ -79,9 +83,13 @@ func (w *world) checkSilentDaemons(c state.Cluster) {
 			continue
 		}
 		for _, h := range w.hosts {
+			if w.net.broken(h, b.host) || w.net.broken(b.host, h) {
+				continue
+			}
 			// A host notices the end of a partition with its next dial.
 			const redial = 3 * time.Second
-			if time.Since(laterOf(w.machines[h].awayAt, w.machines[b.host].awayAt)) < redial {
+			changed := laterOf(w.machines[h].awayAt, w.machines[b.host].awayAt)
+			if time.Since(laterOf(changed, w.linkChanged)) < redial {
 				continue
 			}
 			for _, site := range h.balance.Config().Sites {

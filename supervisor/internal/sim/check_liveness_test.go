@@ -271,6 +271,10 @@ func (w *world) checkCount(seen observation, s state.Service) {
 			subject, bound = subject+" after "+i.ID, bound+grace
 		}
 	}
+	if good, _ := lastGood(c, s.Name); good.Stateful && !good.Global && c.Rollout.Of(s.Name) && n.current == 0 {
+		// The release has yet to replace a definition that allows only one instance.
+		want = min(want, 1)
+	}
 	_, exited := c.ExitOf(s.Name)
 	switch {
 	case n.working < want && w.repairObstacle(seen, s) == "":
@@ -330,6 +334,8 @@ func (w *world) checkInstance(c state.Cluster, i state.Instance) {
 		w.owe("reserve-ends", i.ID, promptly+10*time.Minute+serviceIn(c, i.Service).Update.Monitor, detail("in reserve"))
 	case i.Phase == state.Draining, i.Phase == state.Failed:
 		w.owe("instance-leaves", i.ID, promptly+timeoutsOf(own), detail(string(i.Phase)))
+	case c.IdlesUntilSwap(i) && w.lacksDatabase(c, serviceIn(c, i.Service)):
+		// The swap needs the database.
 	case w.works(i) && i.Role.Routed() && i.Unhealthy == "":
 		if why := w.unreachable(c, i, m); why != "" {
 			w.owe("instance-is-reached", i.ID, time.Minute, detail(why))
@@ -347,7 +353,7 @@ func (w *world) unreachable(c state.Cluster, i state.Instance, on *machine) stri
 		}
 	}
 	for _, k := range on.balancers {
-		if kept && k.Service == i.Service && i.Role == state.RoleServing && !k.leadsTo(b) {
+		if kept && k.Service == i.Service && i.Role == state.RoleServing && i.Avoided == "" && !k.leadsTo(b) {
 			return "missing from the load balancer of its name"
 		}
 	}

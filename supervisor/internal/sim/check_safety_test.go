@@ -405,10 +405,13 @@ func (w *world) floor(c state.Cluster, s state.Service, i state.Instance) int {
 	return floor
 }
 
-// hasFailedRequests reports whether an instance has just been out of its clients' reach.
+// hasFailedRequests reports whether an instance fails requests, or has just been out of its clients' reach.
 func (w *world) hasFailedRequests(i state.Instance) bool {
 	b := w.boxes[i.ID]
-	return b != nil && (!b.running || b.sick || time.Since(laterOf(b.hungAt, w.machines[b.host].awayAt)) < 20*time.Second)
+	if b != nil && i.Avoided != "" && flawOf(b.definition) == returnsErrors {
+		return true
+	}
+	return b != nil && (!b.answers() || b.sick || time.Since(laterOf(b.hungAt, w.machines[b.host].awayAt)) < 20*time.Second)
 }
 
 // mayMakeRoom reports whether an outdated instance of a global service may leave before its

@@ -49,6 +49,11 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 		if canceled, ok := cmd.(state.CancelTask); ok {
 			finished.ID = canceled.ID
 		}
+		// A restore fails with the primary that a standby replaces.
+		was, _ := before.Pairs.Get(t.Service)
+		if is, _ := after.Pairs.Get(t.Service); t.Kind == state.TaskRestore && is.Primary != was.Primary && w.machines[w.hostNamed(t.Host)].away {
+			continue
+		}
 		// A restore test gives way to other work, and a recovery to the data of a lost host.
 		if now, _ := after.Tasks.Get(t.Service); now.ID != t.ID && finished.ID != t.ID && t.Kind != state.TaskDrill && now.Kind != state.TaskRecover {
 			w.fail("task-not-displaced", "%s ends the %s %s", short(cmd), t.Kind, t.ID)

@@ -58,6 +58,8 @@ type world struct {
 	// faults counts the faults in progress. harmed is when a fault last hit containers.
 	faults int
 	harmed time.Time
+	// linkChanged is when a link between two hosts was last cut or restored.
+	linkChanged time.Time
 	// idleUntil is the end of the last idle period, and idled is the length of all.
 	idleUntil time.Time
 	idled     time.Duration

@@ -93,7 +93,7 @@ func (m *linkModel) cutLink(st step) {
 	h := slices.MinFunc(followers, func(a, b *simHost) int { return len(c.OnHost(a.name)) - len(c.OnHost(b.name)) })
 	set := func(cut *simHost) {
 		m.harm()
-		m.locked(func() { m.cut = cut })
+		m.locked(func() { m.cut, m.linkChanged = cut, time.Now() })
 		m.net.setLasting(leader, h, cut != nil && st.n != toLeader)
 		m.net.setLasting(h, leader, cut != nil && st.n != fromLeader)
 	}

@@ -136,6 +136,9 @@ func (d *dataModel) requestRollback(revision uint64, intend func(restores int)) 
 		}
 	}
 	// The API chooses again, because the data may have moved during the checks.
+	if plan.RepeatsRollback(d.w.state(), p.Target.Revision, true, nil) {
+		return false
+	}
 	if p, ok = d.w.chooseRollback(d.w.state(), p.Target.Revision, true); !ok || p.Command.Confirm != nil {
 		return false
 	}

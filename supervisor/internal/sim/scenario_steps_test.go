@@ -254,6 +254,8 @@ func (w *world) cutOff(h *simHost, cut bool) {
 	w.locked(func() {
 		m := w.machines[h]
 		m.away, m.awayAt, w.harmed = cut, time.Now(), time.Now()
+		// A rollback that follows does not answer for what the fault has taken away.
+		clear(w.bestShare)
 	})
 	w.net.isolate(h, cut)
 }
