@@ -2,13 +2,15 @@ package e2e_test
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 func TestOverlappingDeploysKeepTheirBackups(t *testing.T) {
@@ -27,18 +29,31 @@ func TestOverlappingDeploysKeepTheirBackups(t *testing.T) {
 		s.deploys(s.with("RELEASE: one", "RELEASE: bad", "SELECT 1", "UPDATE t SET v = 'damaged'"), 0, "revision 2 is healthy")
 	})
 	await("the backup has started", "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted")
-	var out string
-	jobs.Go(func() { out, _ = s.command(s.with("RELEASE: one", "RELEASE: next"), "deploy", "-f", "-") })
-	s.eventually("the second deploy waits", func() string {
-		if pulls, err := api.AllPulls(s.ctx, s.Client); err != nil || len(pulls.Waiting) != 1 {
-			return fmt.Sprint(pulls.Waiting, err)
+	binary, _ := build(t)
+	second := exec.CommandContext(s.ctx, binary, "deploy", "-f", "-", "--socket", s.Socket())
+	second.Stdin = strings.NewReader(s.with("RELEASE: one", "RELEASE: next"))
+	log, err := os.Create(filepath.Join(t.TempDir(), "deploy.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	second.Stdout, second.Stderr = log, log
+	if err := second.Start(); err != nil {
+		t.Fatal(err)
+	}
+	prints := func(want string) func() string {
+		return func() string {
+			if out, err := os.ReadFile(log.Name()); err != nil || !strings.Contains(string(out), want) {
+				return fmt.Sprintf("output = %q, error = %v", out, err)
+			}
+			return ""
 		}
-		return ""
-	})
+	}
+	s.eventually("the second deploy reports its wait", prints("is waiting for"))
 	s.sql("db", "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
 	jobs.Wait()
-	if !strings.Contains(out, "is waiting for") || !strings.Contains(out, "revision 3 is healthy") {
-		t.Fatalf("the second deploy printed:\n%s", out)
+	if err, why := second.Wait(), prints("revision 3 is healthy")(); err != nil || why != "" {
+		t.Fatalf("the second deploy: %v: %s", err, why)
 	}
 	s.has("(damaged)")
 	s.depot.runs(0, "revision 4 is healthy", "rollback", "1", "--with-data", "--yes")

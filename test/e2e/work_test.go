@@ -90,5 +90,9 @@ func TestCleanExitsAreNoFailures(t *testing.T) {
 	if all := s.serviceProblems("recycler"); slices.ContainsFunc(all, func(p problems.Problem) bool { return p.Key == problems.CrashLoop }) {
 		t.Errorf("problems: %+v", all)
 	}
-	s.awaitServiceProblem("quitter", problems.CrashLoop)
+	// A service that is never up reports its crash loop as a part of that problem.
+	s.awaitServiceProblem("quitter", problems.ServiceDown)
+	if failures := s.eventsAbout("quitter", state.EventInstanceFailed); len(failures) == 0 {
+		t.Error("the immediate exits are no failures")
+	}
 }
