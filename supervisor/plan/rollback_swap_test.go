@@ -149,6 +149,35 @@ func TestSurplusOfReplacedCodeDoesNotHoldUpTheSwap(t *testing.T) {
 	w.wantServed("v2", "web")
 }
 
+func TestSurplusOfGlobalSiteLeavesOnlyTheDrainedHost(t *testing.T) {
+	at := func(version string) []state.Service {
+		all := shopAt(version)
+		all[2].Container.Expose = []string{"80"}
+		admin := all[2]
+		admin.Name, all[2].Global = "admin", true
+		return append(all, admin)
+	}
+	for _, drained := range []string{"b", "c"} {
+		t.Run(drained, func(t *testing.T) {
+			w := migrated(t, at("v2")...)
+			w.host("b")
+			w.host("c")
+			w.release(at("v3")...)
+			w.finishRelease()
+			w.prepareRollback(0)
+			w.round()
+			w.reportLoaded()
+			w.must(state.DrainHost{Name: drained})
+			// The earlier code is still starting.
+			for range 3 {
+				w.round()
+				w.gone()
+				w.wantServed("v3", "web")
+			}
+		})
+	}
+}
+
 func (w *world) cancel(service string) error {
 	k, err := plan.ChooseCancellation(w.Cluster, service, "a test")
 	if err != nil {
