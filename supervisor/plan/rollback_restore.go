@@ -150,7 +150,7 @@ func (r *round) successorsBeforeSwap(s state.Service) int {
 		return 0
 	case !s.Update.StopFirst:
 		return scale.Wanted()
-	case s.Global || s.Update.Parallelism >= scale.Wanted():
+	case s.Update.Parallelism >= scale.Wanted():
 		return 0
 	default:
 		return scale.Wanted() / 2
@@ -161,15 +161,20 @@ func (r *round) successorsBeforeSwap(s state.Service) int {
 func (r *round) makeWayForSuccessor(i state.Instance) {
 	s := r.Cluster.Spec.Services[i.Service]
 	successors := r.successorsBeforeSwap(s)
-	if successors == 0 || s.Global {
+	if successors == 0 {
 		return
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	keep := scale.Wanted()
-	if s.Update.StopFirst {
+	serving := servingUntilSwap(r.Cluster, s.Name)
+	sharesHost := func(other state.Instance) bool { return other.Host == i.Host && other.ID != i.ID }
+	switch {
+	case s.Update.StopFirst:
 		keep -= successors
+	case s.Global && !slices.ContainsFunc(serving, sharesHost):
+		return
 	}
-	if len(servingUntilSwap(r.Cluster, s.Name)) > keep {
+	if len(serving) > keep {
 		r.do(state.Drain{ID: i.ID, Why: "its definition changed", KeepReady: keep}, "outdated")
 	}
 }
@@ -193,12 +198,19 @@ func (r *round) successorsAreComing(s state.Service) bool {
 // findsRoom reports whether a new instance fits now or soon. A Docker that does not respond may only be restarting.
 func (r *round) findsRoom(s state.Service) bool {
 	for h := range r.Cluster.Hosts.Values() {
-		if !h.IsLost() && s.Eligible(h) && !r.free.hasEngine(h.Name) {
+		if !h.IsLost() && s.Eligible(h) && (!r.free.hasEngine(h.Name) || r.fitsGlobalSuccessor(s, h.Name)) {
 			return true
 		}
 	}
 	host, _ := r.choose(s)
 	return host != "" || r.roomComing(s) != ""
+}
+
+// fitsGlobalSuccessor reports whether a host lacks the current revision of a global service, and has room for it.
+// choose offers no occupied host before the service's turn in the release.
+func (r *round) fitsGlobalSuccessor(s state.Service, host string) bool {
+	isCurrent := func(i state.Instance) bool { return i.Revision == s.Hash }
+	return s.Global && !slices.ContainsFunc(r.byHost(s)[host], isCurrent) && r.lacksGlobal(r.withSidecars(s), host) == ""
 }
 
 // isDownForRoom reports whether a stateful service has stopped, and its successor waits for capacity. It has the

@@ -149,6 +149,48 @@ func TestSurplusOfReplacedCodeDoesNotHoldUpTheSwap(t *testing.T) {
 	w.wantServed("v2", "web")
 }
 
+func TestGlobalSiteServesUntilTheSwap(t *testing.T) {
+	for name, tc := range map[string]struct {
+		stopFirst bool
+		// replicas is the count of the replaced revision, or 0 if that is global too.
+		replicas, wantServing int
+	}{
+		"start-first":                     {false, 0, 3},
+		"stop-first":                      {true, 0, 1},
+		"start-first, from many replicas": {false, 7, 3},
+		"stop-first, from many replicas":  {true, 7, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			at := func(version string, replicas int) []state.Service {
+				all := shopAt(version)
+				site := &all[2]
+				site.Container.Expose, site.Global, site.Replicas = []string{"80"}, replicas == 0, max(replicas, 1)
+				site.Update.StopFirst, site.Update.Parallelism = tc.stopFirst, 1
+				return all
+			}
+			w := migrated(t, at("v2", 0)...)
+			w.host("b")
+			w.host("c")
+			w.release(at("v3", tc.replicas)...)
+			w.finishRelease()
+			w.prepareRollback(0)
+			w.round()
+			w.reportLoaded()
+			for n := 0; !w.task().Committed; n++ {
+				if n == 20 {
+					t.Fatalf("the swap waits: %v", w.round())
+				}
+				w.round()
+				if serving := w.serving("web"); len(serving) < tc.wantServing || len(slices.Compact(serving)) > 1 {
+					t.Fatalf("round %d: web is served by %v, want at least %d of one revision", n, w.serving("web"), tc.wantServing)
+				}
+				w.ready()
+				w.gone()
+			}
+		})
+	}
+}
+
 func TestSurplusOfGlobalSiteLeavesOnlyTheDrainedHost(t *testing.T) {
 	at := func(version string) []state.Service {
 		all := shopAt(version)
