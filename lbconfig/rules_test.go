@@ -152,6 +152,7 @@ func TestRules(t *testing.T) {
 	})
 	t.Run("overload", func(t *testing.T) { checkOverloads(t, ofKind(runs, "overload")) })
 	t.Run("crawler", func(t *testing.T) { checkCrawlers(t, runs) })
+	t.Run("crawler on three hosts", checkSharedCrawler)
 	t.Run("avoidance", func(t *testing.T) {
 		wantMost(t, "the flaky instance is avoided", ofKind(runs, "flaky"), 1, func(r run) bool { return r.Avoided["1"] > 0 })
 		wantMost(t, "no good instance is replaced", where(runs, func(r run) bool { return r.Group != "troubled" }), 1, run.keepsInstances)
@@ -190,16 +191,35 @@ func checkCrawlers(t *testing.T, runs []run) {
 	wantMost(t, "95% of the pages beside a slow route", archives, 0.9, arePagesServed)
 	wantMost(t, "the route is named", archives, 0.9, func(r run) bool { return r.Cause == "route GET /archive/7" })
 	for _, limit := range []string{"accept", "cpu", "declared", "hidden"} {
-		var total clientClass
-		for _, r := range where(ofKind(runs, "crawler"), func(r run) bool { return r.Limit == limit }) {
-			pages := r.Classes[0]
-			total.Sent, total.Failed, total.Plain = total.Sent+pages.Sent, total.Failed+pages.Failed, total.Plain+pages.Plain
-		}
+		total := totalPages(where(ofKind(runs, "crawler"), func(r run) bool { return r.Limit == limit }))
 		if 3*total.Failed > 2*total.Plain {
 			t.Errorf("%s: too many pages fail beside other crawlers", limit)
 		}
 		t.Logf("%s: beside other crawlers, %d of %d pages fail, and %d behind the twin", limit, total.Failed, total.Sent, total.Plain)
 	}
+}
+
+// checkSharedCrawler expects less than checkCrawlers. A host ends a limit that does not help its own requests, also
+// if the other hosts cause the delay.
+func checkSharedCrawler(t *testing.T) {
+	runs, err := play(t.Context(), testenv.Tool(t, "luajit"), *firstSeed, 50, 1, "shared_archive")
+	if err != nil {
+		t.Fatal(err)
+	}
+	total := totalPages(runs)
+	if 3*total.Failed > 2*total.Plain {
+		t.Error("too many pages fail")
+	}
+	t.Logf("%d of %d pages fail, and %d behind the twin", total.Failed, total.Sent, total.Plain)
+	wantMost(t, "no worse", runs, 0.95, run.isNoWorse)
+}
+
+func totalPages(runs []run) (total clientClass) {
+	for _, r := range runs {
+		pages := r.Classes[0]
+		total.Sent, total.Failed, total.Plain = total.Sent+pages.Sent, total.Failed+pages.Failed, total.Plain+pages.Plain
+	}
+	return total
 }
 
 func TestRoundsEnd(t *testing.T) {

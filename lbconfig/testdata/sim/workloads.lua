@@ -342,6 +342,14 @@ function mixed.long_lock(w)
     arrive(w, pages, START, STOP, w.usual)
 end
 
+-- A crawler floods a slow route through three hosts, each of which sees only its own part of the crowd.
+function mixed.shared_archive(w)
+    w.instances, w.workers, w.hosts, w.patience, w.spread, w.addresses = 3, 4, 3, 5, 0.1, 1
+    w.work, w.usual, w.limit = 0.02, 15, "hidden"
+    visitors(w)
+    arrive(w, { class = class(w, "crawler", 5, true), path = "/archive/7", work = 2 }, START, STOP, 15)
+end
+
 M.kinds = {}
 for group, kinds in pairs({ healthy = healthy, misleading = misleading, busy = busy, troubled = troubled }) do
     for name, generate in pairs(kinds) do
