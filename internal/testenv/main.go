@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/supervisord/supervisord/internal/freeport"
 )
 
 // Main runs the tests of a package, then each of the cleanups and checks in after, and
@@ -21,16 +19,6 @@ func Main(m *testing.M, after ...func() error) {
 		}
 	}
 	os.Exit(code)
-}
-
-// FreeAddress returns a loopback address for a server that the test is about to start.
-func FreeAddress(t testing.TB) string {
-	t.Helper()
-	address, err := freeport.Reserve()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return address
 }
 
 // Log collects the output of a process or logger. It is safe for concurrent use.
