@@ -21,6 +21,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/backup/sink"
 	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/wait"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tasks"
@@ -281,13 +282,15 @@ func TestScheduledBackupsOutliveTheirLeaders(t *testing.T) {
 		}
 		s.unheard.Store(0)
 		s.deaf.Store(r.moment == "untold")
+		dumps := s.mark("begun")
 		task := s.arm(leader)
 		if task.Host != worker.name {
 			t.Fatalf("round %d: %s has the task, want %s", n, task.Host, worker.name)
 		}
 		switch r.moment {
 		case "dump":
-			eventually(t, "a dump is under way", func() string { return unless(s.mark("running") > 0, "none is") })
+			// A dump can be shorter than the default pause between checks.
+			wait.Until(t, "a dump has begun", wait.True(func() bool { return s.mark("begun") > dumps }), wait.Every(10*time.Millisecond))
 		case "untold":
 			eventually(t, "the backup is there, and untold", func() string { return unless(s.unheard.Load() > 0, "under way") })
 		default:
