@@ -125,7 +125,7 @@ func (f *Fleet) create(ctx context.Context, disk int64) (*Host, error) {
 	h.container = f.network() + "-" + h.Name
 	h.Shell = inContainer(h.container)
 	if f.rented {
-		h.IPv6 = "2001:db8:113::" + strings.TrimPrefix(h.IP, "203.0.113.")
+		h.IPv6 = "2001:db8:100::" + strings.TrimPrefix(h.IP, "198.51.100.")
 		flags = append(flags, "--device", "/dev/net/tun")
 	}
 	args := []string{"run", "-d", volume, "--label", f.label(), "--name", h.container, "--hostname", h.Name, "--network", f.network(), "--ip", h.IP}
@@ -145,7 +145,7 @@ func (f *Fleet) network() string { return fmt.Sprintf("%s-%d", label, f.number) 
 // (RFC 5737), which the daemon takes for public.
 func (f *Fleet) address(n int) string {
 	if f.rented {
-		return fmt.Sprintf("203.0.113.%d", 32*f.number+n)
+		return fmt.Sprintf("198.51.100.%d", 32*f.number+n)
 	}
 	return fmt.Sprintf("198.18.%d.%d", 77+f.number, n)
 }

@@ -17,7 +17,7 @@ func StartRented(ctx context.Context, n int, suite string) (*Fleet, error) {
 const outerInterface = `mkdir -p /run/proc
 mount -t proc proc /run/proc
 mount --bind /run/proc/sys/net /proc/sys/net
-set -- $(ip -o -4 address show to 203.0.113.0/24 | tr './' '  ')
+set -- $(ip -o -4 address show to 198.51.100.0/24 | tr './' '  ')
 echo 0 >/proc/sys/net/ipv6/conf/lo/disable_ipv6
 echo 0 >"/proc/sys/net/ipv6/conf/$2/disable_ipv6"
 ip address add "2001:db8:$6::$7/64" dev "$2" nodad
