@@ -1,3 +1,4 @@
+// Package compat_test checks that what earlier releases stored still opens. See docs/reference/compatibility.md.
 package compat_test
 
 import (

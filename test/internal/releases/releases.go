@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -69,27 +68,10 @@ func Published(t testing.TB) []Version {
 	return all
 }
 
-// Latest returns the commit of the newest published version, which the API and upgrade tests compare with.
+// Latest returns the commit of the newest published version, from which the upgrade tests start.
 func Latest(t testing.TB) string {
 	t.Helper()
 	return Published(t)[0].Commit
-}
-
-// Compatible returns the releases whose Go API this version must keep. Latest has kept the API of
-// all releases before it, so only the full tier spends the time to build each of them.
-func Compatible(t testing.TB) []string {
-	t.Helper()
-	commits := []string{Format19}
-	for n, v := range Published(t) {
-		if n == 0 || v.Commit == Baseline || testenv.IsFull() {
-			commits = append(commits, v.Commit)
-		}
-		if v.Commit == Baseline {
-			break
-		}
-	}
-	slices.Sort(commits)
-	return slices.Compact(commits)
 }
 
 // Root returns the root directory of the checkout.

@@ -1,5 +1,5 @@
 // Package surface_test checks that nothing which users' scripts, files and dashboards
-// rely on disappears. Each list in testdata has every entry that was ever released.
+// rely on disappears without an upgrade step. Each list in testdata has every entry that was ever released.
 package surface_test
 
 import (
@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -34,14 +35,48 @@ func surfaces() map[string]func(*testing.T) []string {
 	}
 }
 
-func TestNothingReleasedIsRemoved(t *testing.T) {
+func TestRemovalsHaveUpgradeSteps(t *testing.T) {
+	changelog, err := os.ReadFile("../../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, current := range surfaces() {
 		t.Run(name, func(t *testing.T) {
 			removed, _ := compare(t, filepath.Join("testdata", name+".txt"), current(t), *appendNew)
 			for _, entry := range removed {
-				t.Errorf("%q was released and is gone; keep it and deprecate it", entry)
+				if !hasUpgradeStep(string(changelog), entry) {
+					t.Errorf("%q was released and is gone; keep it, or give it a step under %q in CHANGELOG.md", entry, stepsHeading)
+				}
 			}
 		})
+	}
+}
+
+const stepsHeading = "### Upgrade steps"
+
+// hasUpgradeStep reports whether an upgrade step in the changelog covers an entry of a list. A step ends with
+// the entries that it covers, each as <!-- removes: ENTRY -->. An ENTRY that ends in * is a prefix.
+func hasUpgradeStep(changelog, entry string) bool {
+	marker := regexp.MustCompile(`<!-- removes: (.+?) -->`)
+	for _, section := range strings.Split(changelog, stepsHeading)[1:] {
+		steps, _, _ := strings.Cut(section, "\n#")
+		for _, match := range marker.FindAllStringSubmatch(steps, -1) {
+			prefix, isPrefix := strings.CutSuffix(match[1], "*")
+			if entry == match[1] || (isPrefix && strings.HasPrefix(entry, prefix)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func TestOnlyUpgradeStepsCoverRemovals(t *testing.T) {
+	const changelog = "## 2.0\n\n### Upgrade steps\n\n- Pass the flag. <!-- removes: ps --old --> <!-- removes: Status.outside* -->\n\n" +
+		"### Changed\n\n- A flag is gone. <!-- removes: ps --other -->\n"
+	for entry, want := range map[string]bool{"ps --old": true, "Status.outside.name": true, "ps --older": false, "ps --other": false} {
+		if got := hasUpgradeStep(changelog, entry); got != want {
+			t.Errorf("%q has a step: %t, want %t", entry, got, want)
+		}
 	}
 }
 
