@@ -62,4 +62,6 @@ const (
 	// ImageFiles adds files that nginx serves from an image, and each host's reports on its copies of them and on
 	// the databases that it cannot reach.
 	ImageFiles = 22
+	// SafeDefaults adds the hostnames of stateful services, and backups before migrations.
+	SafeDefaults = 23
 )

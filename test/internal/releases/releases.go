@@ -44,7 +44,7 @@ type Version struct {
 	Format int
 }
 
-var versionRow = regexp.MustCompile("(?m)^\\| [0-9.]+(?:-rc\\.\\d+)? \\| `([0-9a-f]{7,})` \\| (\\d+) \\|$")
+var versionRow = regexp.MustCompile("(?m)^\\| [0-9.]+(?:-rc[0-9.]+)? \\| `([0-9a-f]{7,})` \\| (\\d+) \\|$")
 
 // Published returns the versions in docs/reference/compatibility.md that precede this version, newest first.
 func Published(t testing.TB) []Version {
