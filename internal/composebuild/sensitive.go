@@ -9,8 +9,8 @@ import (
 )
 
 // Screen looks for the project's tokens and keys in the context of a build. It returns the value for
-// build.Options.Omit, which has the files that only the daemon reads. The build may need the other files,
-// so it returns a warning about them, or nil if there are none.
+// build.Options.Omit, which has the files that only the daemon reads, and those of other projects. The build may
+// need the other files, so it returns a warning about them, or nil if there are none.
 func Screen(b compose.Build) (omit []string, warning *compose.Warning, err error) {
 	var paths []string
 	for _, f := range b.Sensitive {
@@ -20,10 +20,12 @@ func Screen(b compose.Build) (omit []string, warning *compose.Warning, err error
 	if err != nil {
 		return nil, nil, fmt.Errorf("look for secrets in the build context: %w", err)
 	}
-	var sent []string
+	var sent, foreign []string
 	for _, f := range b.Sensitive {
 		switch entry, ok := found[f.Path]; {
 		case !ok:
+		case f.Foreign:
+			foreign = append(foreign, entry.Name)
 		case f.DaemonOnly && !entry.Wanted:
 			omit = append(omit, entry.Name)
 		default:
@@ -32,7 +34,8 @@ func Screen(b compose.Build) (omit []string, warning *compose.Warning, err error
 	}
 	// Several paths can lead to the same file.
 	omit = slices.DeleteFunc(omit, func(name string) bool { return slices.Contains(sent, name) })
-	if len(sent) == 0 {
+	omit = append(omit, foreign...)
+	if sent = slices.DeleteFunc(sent, func(name string) bool { return slices.Contains(foreign, name) }); len(sent) == 0 {
 		return omit, nil, nil
 	}
 	slices.Sort(sent)

@@ -22,6 +22,8 @@ type SensitiveFile struct {
 	Path string
 	// DaemonOnly is set if only supervisord's own keys name the file, so that no service needs it.
 	DaemonOnly bool
+	// Foreign is set if the build is for a side project, and the file may belong to another project.
+	Foreign bool
 }
 
 // markSensitive sets Sensitive and At in the builds. original has the options from before newParser.
@@ -31,6 +33,7 @@ func (p *parser) markSensitive(ctx context.Context, original Options) error {
 	}
 	daemonOnly := map[string]bool{}
 	p.addSensitive(daemonOnly)
+	foreign := map[string]bool{}
 	if p.side != (Side{}) || p.dotEnv != "" {
 		// A side project ignores keys and files of the main project, but is built from the same directory.
 		g := Gathering{Options: original}
@@ -45,10 +48,18 @@ func (p *parser) markSensitive(ctx context.Context, original Options) error {
 		}
 		main.run(ctx)
 		main.addSensitive(daemonOnly)
+		if p.side != (Side{}) {
+			main.addSensitive(foreign)
+			for _, name := range p.otherEnvFiles() {
+				daemonOnly[name], foreign[name] = false, false
+			}
+			delete(foreign, p.dotEnv)
+		}
 	}
 	var all []SensitiveFile
 	for _, name := range slices.Sorted(maps.Keys(daemonOnly)) {
-		all = append(all, SensitiveFile{name, daemonOnly[name]})
+		_, isForeign := foreign[name]
+		all = append(all, SensitiveFile{Path: name, DaemonOnly: daemonOnly[name], Foreign: isForeign})
 	}
 	for n := range p.builds {
 		b := &p.builds[n]
@@ -124,6 +135,28 @@ func (p *parser) envFilesWithSecrets() (names []string) {
 			return variable != nil && variable.text != "" && strings.Contains(*text, variable.text)
 		})
 		if suppliesSecret || secretAssignment.MatchString(*text) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// envTemplate matches the names of env files that are meant to be copied and filled in.
+var envTemplate = regexp.MustCompile(`(?i)\.(example|sample|template|dist|defaults?)$`)
+
+// otherEnvFiles returns the files such as .env.staging that seem to have a secret, and that the project does not use.
+func (p *parser) otherEnvFiles() (names []string) {
+	if p.files.fs == nil {
+		return nil
+	}
+	// A directory that cannot be listed has nothing that a build could read.
+	entries, _ := fs.ReadDir(p.files.fs, inRoot(p.dir))
+	for _, e := range entries {
+		name := filepath.Join(p.dir, e.Name())
+		if !strings.HasPrefix(e.Name(), ".env.") || envTemplate.MatchString(name) || p.files.contents[name] != nil || !p.files.isRegular(name) {
+			continue
+		}
+		if data, err := p.files.content(name); err == nil && secretAssignment.Match(data) {
 			names = append(names, name)
 		}
 	}

@@ -73,7 +73,7 @@ func buildAll(ctx context.Context, o buildOptions) (map[string]string, error) {
 		if options.Omit, _, err = composebuild.Screen(b); err != nil {
 			return nil, fmt.Errorf("%s: %w", b.Service, err)
 		} else if len(options.Omit) > 0 {
-			o.Tell(b.Service, "omitting supervisord's key files from the build context: "+strings.Join(options.Omit, ", "))
+			o.Tell(b.Service, "omitting files with secrets from the build context: "+strings.Join(options.Omit, ", "))
 		}
 		options.NoCache = options.NoCache || o.NoCache
 		options.Platform = cmp.Or(options.Platform, o.Platform)
