@@ -26,6 +26,8 @@ type Rollback struct {
 	Confirm *state.Confirmation `json:"confirm,omitempty"`
 	// NoVersionCheck allows a database image that seems unable to open its data.
 	NoVersionCheck bool `json:"no_version_check,omitempty"`
+	// Readmit confirms that the revision lets in users, addresses or credentials that a later one has locked out.
+	Readmit bool `json:"readmit,omitempty"`
 	// WithData also restores the backups that were taken when the revision was replaced. If the
 	// active release is a rollback, its target is then the default revision.
 	WithData bool `json:"with_data,omitempty"`
@@ -198,6 +200,12 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	}
 	if e := c.CheckChange(target.Spec, body.Confirm); e != nil {
 		return nil, unconfirmed(e)
+	}
+	if all := c.Readmissions(target.Spec); len(all) > 0 && !body.Readmit {
+		return nil, &Error{
+			Status: http.StatusConflict, Message: fmt.Sprintf("revision %d would open what was closed since: %s", target.Revision, strings.Join(all, "; ")),
+			Hint: "nothing was changed; to go back only to the earlier code, deploy its image; to go back entirely, add --readmit",
+		}
 	}
 	deployer, err := s.deployer(r, state.ProjectOptions{})
 	if err != nil {

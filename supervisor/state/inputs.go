@@ -166,7 +166,7 @@ func (s Spec) Same(other Spec) bool {
 	a := s.Inputs.orZero()
 	b := other.Inputs.orZero()
 	return s.Hash == other.Hash && s.Source == other.Source && slices.Equal(a.Overrides, b.Overrides) &&
-		maps.Equal(fileIDs(a), fileIDs(b)) && maps.Equal(variableIDs(a), variableIDs(b)) && s.sameSharedMounts(other)
+		maps.Equal(fileIDs(a), fileIDs(b)) && maps.Equal(variableIDs(a), variableIDs(b)) && s.sameSharedMounts(other) && s.sameAccess(other)
 }
 
 // sameSharedMounts distinguishes a file from its resolution before stateformat.Stages.

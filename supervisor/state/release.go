@@ -433,7 +433,7 @@ func (cmd RollBack) check(ch *change) (Release, []Restore, error) {
 		}
 	}
 	if to.Spec = ch.WithStaying(to.Spec, cmd.staying()); cmd.Failed {
-		to.Spec = ch.withStayingStorage(to.Spec)
+		to.Spec = ch.withActiveAccess(ch.withStayingStorage(to.Spec))
 	}
 	restores, err := cmd.restores(ch.Cluster, to)
 	return to, restores, err

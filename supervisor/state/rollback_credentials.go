@@ -80,9 +80,6 @@ func (c Cluster) WithActiveCredentials(earlier Spec) Spec {
 	if earlier.Inputs == nil || !c.Supports(stateformat.Avoidance) {
 		return earlier
 	}
-	in := *earlier.Inputs
-	in.Files = slices.Clone(in.Files)
-	in.Provenance = maps.Clone(in.Provenance)
 	active := c.Spec.credentials()
 	for _, old := range earlier.credentials() {
 		same := slices.IndexFunc(active, func(k credential) bool { return slices.Equal(k.account, old.account) })
@@ -91,16 +88,27 @@ func (c Cluster) WithActiveCredentials(earlier Spec) Spec {
 		}
 		from := c.Spec.storedAt(active[same].path)
 		to := earlier.storedAt(old.path)
-		if from < 0 || to < 0 || !earlier.isOnlyForDaemon(in.Files[to]) {
-			continue
-		}
-		newer := c.Spec.Inputs.Files[from]
-		in.Files[to].Data = newer.Data
-		in.Files[to].ID = newer.ID
-		if p, recorded := c.Spec.Inputs.Provenance["="+newer.Name]; recorded && in.Provenance != nil {
-			in.Provenance["="+in.Files[to].Name] = p
+		if to >= 0 && earlier.isOnlyForDaemon(earlier.Inputs.Files[to]) {
+			earlier.Inputs = earlier.Inputs.withContentOf(to, c.Spec.Inputs, from)
 		}
 	}
-	earlier.Inputs = &in
 	return earlier
+}
+
+// withContentOf returns inputs whose file at index to has the content of another revision's file at index from.
+// If either index is negative, it returns in.
+func (in *Inputs) withContentOf(to int, other *Inputs, from int) *Inputs {
+	if to < 0 || from < 0 {
+		return in
+	}
+	changed := *in
+	changed.Files = slices.Clone(in.Files)
+	changed.Provenance = maps.Clone(in.Provenance)
+	newer := other.Files[from]
+	changed.Files[to].Data = newer.Data
+	changed.Files[to].ID = newer.ID
+	if p, recorded := other.Provenance["="+newer.Name]; recorded && changed.Provenance != nil {
+		changed.Provenance["="+changed.Files[to].Name] = p
+	}
+	return &changed
 }

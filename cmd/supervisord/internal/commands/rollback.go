@@ -18,7 +18,7 @@ import (
 // Rollback returns the rollback command.
 func Rollback(e cli.Env) *cobra.Command {
 	w := &progress.Watch{Env: e}
-	var withData, yes bool
+	var withData, yes, readmit bool
 	var backups []string
 	var confirm confirmFlags
 	c := &cobra.Command{
@@ -27,10 +27,11 @@ func Rollback(e cli.Env) *cobra.Command {
 		Long: `rollback reactivates an earlier revision and waits until every service is ready.
 The default is the last healthy revision that has not been rolled back. Instance
 counts are preserved. The revision's variables, secrets and mounted files return
-too, and rollback names those that change. Its jobs run only if the data lacks
-their migration. If a database or a worker cannot go back, the other services go
-back without it, and rollback then fails with the reason. Repeating a rollback that
-is running follows it.
+too, and rollback names those that change. If that would let anyone in again, it
+requires --readmit. The revision's jobs run only if the data lacks their migration.
+If a database or a worker cannot go back, the other services go back without it,
+and rollback then fails with the reason. Repeating a rollback that is running
+follows it.
 
 --with-data also restores databases from the backups taken before the release
 that replaced that revision (x-backup.before_deploy), and fails if one is missing.
@@ -47,7 +48,7 @@ With --with-data, --timeout applies only if you set it.`,
   supervisord rollback 7 --with-data --backup db-20260301-020000-412`,
 		Args: cli.AtMostOne("REVISION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			body := api.Rollback{By: e.User(), Confirm: confirm.confirmed(), NoVersionCheck: confirm.noVersionCheck}
+			body := api.Rollback{By: e.User(), Confirm: confirm.confirmed(), NoVersionCheck: confirm.noVersionCheck, Readmit: readmit}
 			if len(args) > 0 {
 				var err error
 				if body.Revision, err = parseRevision(args[0]); err != nil {
@@ -75,6 +76,7 @@ With --with-data, --timeout applies only if you set it.`,
 	c.Flags().BoolVar(&withData, "with-data", false, "also restore databases to their state before the deploy that followed the revision")
 	c.Flags().StringArrayVar(&backups, "backup", nil, "with --with-data, restore the backup with this `ID` (repeat for other services)")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "with --with-data, skip the confirmation prompt")
+	c.Flags().BoolVar(&readmit, "readmit", false, "also restore users, addresses, ports and credentials that a later revision has locked out")
 	confirm.register(c)
 	w.Register(c)
 	return c
