@@ -79,6 +79,8 @@ func mayImport() map[string][]string {
 
 		"supervisor/compose/internal/proxyconf": nil,
 		"supervisor/internal/storage/tempname":  nil,
+		"supervisor/internal/storage/hostdir":   nil,
+		"supervisor/internal/preflight":         {"supervisor/state"},
 		"supervisor/internal/stateformat":       nil,
 		"supervisor/internal/follow":            {"internal/ctxtime", "supervisor/state", "supervisor/tick"},
 		// Values that hosts exchange and that the API returns.
@@ -145,6 +147,7 @@ func mayImport() map[string][]string {
 		"supervisor/images":                   {"supervisor/exchange", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/release": {
+			"supervisor/internal/preflight",
 			"supervisor/internal/containers/undone",
 			"supervisor/internal/containers/tags",
 			"backup/sink", "lbconfig", "supervisor/exchange",
@@ -168,13 +171,16 @@ func mayImport() map[string][]string {
 			"supervisor/internal/names", "supervisor/internal/sidecar", "supervisor/network", "supervisor/relay", "supervisor/state",
 		},
 		"supervisor/engine": {
+			"supervisor/internal/preflight", "supervisor/internal/storage/hostdir",
 			"supervisor/internal/ingress/imagefiles",
 			"internal/ctxtime", "internal/diskspace", "internal/helper/volumetool", "internal/imagestream", "internal/quote",
 			"internal/suggest", "supervisor/adoption", "supervisor/agent", "supervisor/engine/internal/helper",
 			"supervisor/engine/progress", "supervisor/exchange", "supervisor/internal/follow", "supervisor/internal/redact",
 			"supervisor/internal/storage/tempname", "supervisor/release", "supervisor/session", "supervisor/state",
 		},
-		"supervisor/peer":        {"lbconfig/accesslog", "supervisor/exchange", "supervisor/session", "supervisor/state"},
+		"supervisor/peer": {
+			"lbconfig/accesslog", "supervisor/exchange", "supervisor/internal/preflight", "supervisor/session", "supervisor/state",
+		},
 		"supervisor/api/page":    nil,
 		"supervisor/api/signin":  nil,
 		"supervisor/api/runbook": {"docs"},
@@ -307,7 +313,7 @@ func mayImport() map[string][]string {
 			"lbconfig", "lbconfig/accesslog", "supervisor/agent", "supervisor/internal/ingress/served", "supervisor/state",
 		},
 		"supervisor/internal/ingress/avoid":                {"internal/route", "lbconfig", "lbconfig/accesslog", "supervisor/problems", "supervisor/state"},
-		"supervisor/compose/internal/dbimage":              nil,
+		"supervisor/compose/internal/dbimage":              {"supervisor/state"},
 		"supervisor/internal/containers/undone":            {"supervisor/state"},
 		"supervisor/internal/ingress/imagefiles":           {"supervisor/state", "lbconfig"},
 		"supervisor/internal/ingress/imagefiles/copier":    {"supervisor/tick", "supervisor/state", "supervisor/internal/ingress/imagefiles", "supervisor/internal/follow", "lbconfig", "internal/excerpt", "internal/ctxtime"},
@@ -374,6 +380,7 @@ func mayImport() map[string][]string {
 		"internal/portfilter":                   {"internal/durable"},
 		"supervisor/internal/ingress/portguard": {"internal/portfilter", "supervisor/agent", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/daemon": {
+			"supervisor/internal/preflight",
 			"supervisor/internal/ingress/imagefiles/filestore",
 			"supervisor/internal/ingress/imagefiles/copier",
 			"supervisor/internal/ingress/imagefiles",

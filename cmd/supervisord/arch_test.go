@@ -61,6 +61,7 @@ func pure() []string {
 		"supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains",
 		"supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff",
 		"supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "internal/suggest", "cmd/supervisord/internal/kubernetes",
+		"supervisor/internal/preflight",
 	}
 }
 

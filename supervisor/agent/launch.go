@@ -104,6 +104,7 @@ func (a *Agent) create(ctx context.Context, c state.Cluster, s state.Service, i 
 	}
 	l.SideProject = s.Project
 	l.Once = isMigration(c, i)
+	l.Hostname = c.HostnameOf(s)
 	l.Storage, l.Spec.Networks = c.NeededStorage(a.Host, s), a.networksOf(c, s)
 	if p, _ := c.Pairs.Get(i.Service); i.Role == state.RoleStandby {
 		l.Limits = p.Standby.Limits

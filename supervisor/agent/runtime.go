@@ -99,6 +99,8 @@ type Launch struct {
 	// Storage is the recorded storage that Spec mounts. If it has lost its data, the
 	// launch fails with a *MissingStorageError.
 	Storage []state.Storage
+	// Hostname is the hostname that the storage was written under, or "". A hostname in Spec takes precedence.
+	Hostname string
 	// ContainerPort is published on HostIP:HostPort. 0 publishes nothing.
 	ContainerPort int
 	HostIP        string
@@ -151,6 +153,8 @@ type Container struct {
 	IPs []string
 	// Mounts are the writable volumes and directories that may hold data.
 	Mounts []state.Mount
+	// Identity has directories only while the container runs.
+	Identity state.Identity
 	// CPULimit is in cores and MemoryLimit in bytes. 0 means no limit.
 	CPULimit    float64
 	MemoryLimit int64

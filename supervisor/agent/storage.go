@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -23,12 +24,16 @@ func (e *MissingStorageError) Error() string {
 // needsRecord reports whether the state lacks facts about a container's storage.
 // They are recorded before any other work, which may remove the container.
 func needsRecord(want state.Cluster, i state.Instance, c Container) bool {
-	return i.Phase != state.Assigned && !c.StartedAt.IsZero() && want.NeedsRecord(i, c.Mounts)
+	hasRun := i.Phase != state.Assigned && !c.StartedAt.IsZero()
+	return hasRun && (want.NeedsRecord(i, c.Mounts) || want.NeedsIdentity(i, c.Mounts, c.Identity))
 }
 
 // recordStorage commits the storage of an instance's container.
 func (a *Agent) recordStorage(ctx context.Context, c state.Cluster, op Op) error {
 	cmd := state.RecordStorage{ID: op.Instance.ID, Mounts: op.Container.Mounts, Checked: c.ChecksFiles(op.Instance)}
+	if c.Supports(stateformat.SafeDefaults) {
+		cmd.Identity = op.Container.Identity
+	}
 	for _, m := range cmd.Mounts {
 		if !cmd.Checked || a.HasFiles == nil {
 			break

@@ -87,7 +87,11 @@ func translate(l agent.Launch) (creation, error) {
 		return creation{}, err
 	}
 	c.set(s.Settings)
-	return c, c.attach(l)
+	err = c.attach(l)
+	if c.config.Hostname == "" && ownsHostname(c.host) {
+		c.config.Hostname = l.Hostname
+	}
+	return c, err
 }
 
 // attach sets up the networks. The first, which provides the container's main

@@ -262,6 +262,7 @@ func describe(c container.InspectResponse) (agent.Container, error) {
 		IP:          firstIP(c),
 		IPs:         allIPs(c),
 		Mounts:      dataMounts(c),
+		Identity:    identityOf(c),
 		CPULimit:    cores(c.HostConfig.Resources),
 		MemoryLimit: c.HostConfig.Memory,
 		StartedAt:   started,

@@ -42,6 +42,12 @@ func (e *Engine) Launch(ctx context.Context, l agent.Launch) (agent.Container, e
 	if err == nil {
 		err = e.checkNested(ctx, l)
 	}
+	if err == nil {
+		err = e.checkDirectories(ctx, l.Storage)
+	}
+	if err == nil {
+		l.Hostname, err = e.hostnameFor(ctx, l)
+	}
 	if err != nil {
 		return agent.Container{}, err
 	}

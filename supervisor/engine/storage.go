@@ -16,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/engine/internal/helper"
+	"github.com/supervisord/supervisord/supervisor/internal/storage/hostdir"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -26,6 +27,8 @@ type Records interface {
 	// Keeps reports whether an anonymous volume must outlive a container that was
 	// created from a revision of a service.
 	Keeps(service, revision string, m state.Mount) bool
+	// KeepsWrites is like Keeps, for a volume that the container has written to.
+	KeepsWrites(service, revision string, m state.Mount) bool
 }
 
 // dataMounts returns the writable mounts of a container that may hold data.
@@ -62,11 +65,7 @@ func (e *Engine) removeInstance(ctx context.Context, c container.InspectResponse
 		return e.deleteWith(ctx, c.ID, false)
 	}
 	created := createdVolumes(c)
-	scratch := slices.DeleteFunc(slices.Clone(created), func(m state.Mount) bool {
-		started, err := parseTimestamp(c.State.StartedAt)
-		used := err != nil || !started.IsZero()
-		return used && e.records != nil && e.records.Keeps(c.Config.Labels[LabelService], c.Config.Labels[LabelRevision], m)
-	})
+	scratch := slices.DeleteFunc(slices.Clone(created), func(m state.Mount) bool { return e.keepsVolume(ctx, c, m) })
 	all := len(scratch) == len(created)
 	if err := e.deleteWith(ctx, c.ID, all); err != nil || all {
 		return err
@@ -79,6 +78,34 @@ func (e *Engine) removeInstance(ctx context.Context, c container.InspectResponse
 		}
 	}
 	return nil
+}
+
+// keepsVolume reports whether an anonymous volume must outlive a container. If in doubt, it must.
+func (e *Engine) keepsVolume(ctx context.Context, c container.InspectResponse, m state.Mount) bool {
+	service, revision := c.Config.Labels[LabelService], c.Config.Labels[LabelRevision]
+	started, err := parseTimestamp(c.State.StartedAt)
+	switch {
+	case e.records == nil, err == nil && started.IsZero():
+		return false
+	case e.records.Keeps(service, revision, m):
+		return true
+	case !e.records.KeepsWrites(service, revision, m):
+		return false
+	}
+	var dir string
+	var written bool
+	created, invalid := parseTimestamp(c.Created)
+	if err = errors.Join(err, invalid); err == nil {
+		dir, err = e.hostPath(ctx, m)
+	}
+	if err == nil {
+		written, err = hostdir.WasWritten(dir, created, started)
+	}
+	if written || err != nil {
+		e.log.WarnContext(ctx, "keeping an anonymous volume that no other container will mount; use a named volume or a tmpfs",
+			"service", service, "volume", m.Source, "target", m.Target, "err", err)
+	}
+	return written || err != nil
 }
 
 // expects reports whether the cluster has recorded a volume on this host.
@@ -202,6 +229,10 @@ func (e *Engine) checkNested(ctx context.Context, l agent.Launch) error {
 func (e *Engine) checkRestart(ctx context.Context, c container.InspectResponse) error {
 	if e.records == nil || c.Config.Labels[LabelService] == "" {
 		return nil
+	}
+	own := slices.DeleteFunc(slices.Clone(e.records.Expected()), func(v state.Storage) bool { return v.Service != c.Config.Labels[LabelService] })
+	if err := e.checkDirectories(ctx, own); err != nil {
+		return err
 	}
 	var mounted []state.Mount
 	for _, m := range c.Mounts {

@@ -49,6 +49,8 @@ type recorded []state.Storage
 func (r recorded) Expected() []state.Storage            { return r }
 func (recorded) Keeps(string, string, state.Mount) bool { return true }
 
+func (recorded) KeepsWrites(string, string, state.Mount) bool { return true }
+
 func TestMissingStorageIsNotSent(t *testing.T) {
 	e := kit.New(t)
 	for _, s := range []state.Storage{

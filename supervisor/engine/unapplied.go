@@ -47,6 +47,27 @@ func (e *Engine) Unapplied(ctx context.Context, spec state.Spec) ([]string, erro
 	return all, nil
 }
 
+// unenforced is like Unapplied, for the settings that decide which storage and networks a container reaches.
+func (e *Engine) unenforced(ctx context.Context, spec state.Spec) ([]string, error) {
+	spec.Volumes, spec.Networks = maps.Clone(spec.Volumes), maps.Clone(spec.Networks)
+	for key, v := range spec.Volumes {
+		v.Labels = nil
+		spec.Volumes[key] = v
+	}
+	short, cancel := e.withTimeout(ctx)
+	defer cancel()
+	for key, want := range spec.Networks {
+		got, found, err := e.findNetwork(short, want.Name)
+		if err != nil {
+			return nil, failure(ctx, err, "inspect network %s", want.Name)
+		}
+		if !found || got.Internal {
+			delete(spec.Networks, key)
+		}
+	}
+	return e.Unapplied(ctx, spec)
+}
+
 func (e *Engine) unappliedNetwork(ctx context.Context, spec state.Spec, want state.Network) (string, error) {
 	got, found, err := e.findNetwork(ctx, want.Name)
 	if !found {
@@ -106,7 +127,7 @@ func unsupportedSettings(spec state.Spec, api string) (all []string) {
 		}
 		for _, m := range c.Mounts {
 			if m.Subpath != "" && versions.LessThan(api, "1.45") {
-				all = append(all, fmt.Sprintf("services.%s.volumes: subpath requires Docker 26 or later, so all of %s is mounted at %s", name, m.Place(), m.Target))
+				all = append(all, fmt.Sprintf("services.%s.volumes: subpath requires Docker 26 or later, and this version mounts all of %s at %s", name, m.Place(), m.Target))
 			}
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/preflight"
 	"github.com/supervisord/supervisord/supervisor/peer"
 	"github.com/supervisord/supervisord/supervisor/session"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -97,6 +98,10 @@ func (n *node) Session(_ context.Context, o session.Order, in <-chan session.Fra
 	return 0, errors.New("the caller is gone")
 }
 
+func (n *node) Preflight(_ context.Context, q preflight.Query) (preflight.Findings, error) {
+	return preflight.Findings{Filled: q.Storage}, nil
+}
+
 func (n *node) Fingerprints(names []string) map[string]state.Fingerprint {
 	return map[string]state.Fingerprint{names[0]: state.FingerprintEmpty}
 }
@@ -132,6 +137,9 @@ func TestPeerCallsRoundTrip(t *testing.T) {
 	check(t, "points", err, []exchange.Point{{At: now, CPU: .5}}, points)
 	prints, err := c.Fingerprints(ctx, at, []string{"conf.d"})
 	check(t, "fingerprints", err, map[string]state.Fingerprint{"conf.d": state.FingerprintEmpty}, prints)
+	storage := []state.Mount{{Type: "volume", Source: "shop_db"}}
+	found, err := c.Preflight(ctx, at, preflight.Query{Storage: storage})
+	check(t, "preflight", err, preflight.Findings{Filled: storage}, found)
 	check(t, "ping", c.Ping(ctx, at), 0, 0)
 }
 

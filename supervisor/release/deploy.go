@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/preflight"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -94,6 +95,8 @@ type Releases struct {
 	// Survey identifies a host's copies of the named files and directories of the project. If it is
 	// nil, the mounts that are not part of a revision are not compared.
 	Survey func(ctx context.Context, h state.Host, names []string) (map[string]state.Fingerprint, error)
+	// Preflight asks a host about its data and its engine. It may be nil.
+	Preflight func(ctx context.Context, h state.Host, q preflight.Query) (preflight.Findings, error)
 	// SideProjects returns what replaces Projects for a side project, and resolves its files into specs
 	// with qualified names. If it is nil, side projects cannot be deployed.
 	SideProjects func(p state.Project, restricted bool) Projects
@@ -173,7 +176,8 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 	if err := r.ensureImages(ctx, c, c.WithStorage(spec)); err != nil {
 		return done, err
 	}
-	if err := checkCapacity(p.short); err != nil {
+	first, err := r.checkStorage(ctx, c, spec, d)
+	if err = cmp.Or(err, checkCapacity(p.short)); err != nil {
 		return done, err
 	}
 	for _, pending := range c.Rollout.Restores {
@@ -181,13 +185,13 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 			done.Warnings = append(done.Warnings, fmt.Sprintf("%s: this cancels the rollback's restore of %s", pending.Service, pending.Backup))
 		}
 	}
-	done.Revision, err = r.start(ctx, c, spec, d)
+	done.Revision, err = r.start(ctx, c, spec, d, append(first, r.rebuild(d)...))
 	return done, err
 }
 
-// start takes the required backups and commits a spec, as a release or as a canary. It returns
-// the active revision.
-func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) (uint64, error) {
+// start takes the required backups and commits a spec, as a release or as a canary. The commands in first
+// precede a release. It returns the active revision.
+func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy, first []state.Command) (uint64, error) {
 	// A backup that fails before the commit changes nothing. But a backup must wait for a running
 	// migration, so the rollout then takes it, unless the storage is about to change.
 	// A rebuild has nothing to back up yet.
@@ -202,7 +206,7 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 		cmd = state.StartCanary{Spec: spec, Base: c.Spec.Revision, Share: d.Canary, By: r.author(d)}
 	}
 	// A deploy that the state rejects must neither take backups nor start a rebuild.
-	err := try(c, append(r.rebuild(d), cmd)...)
+	err := try(c, append(first, cmd)...)
 	if err != nil {
 		return c.Spec.Revision, err
 	}
@@ -221,7 +225,7 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	if d.Canary > 0 {
 		return c.Spec.Revision, r.propose(ctx, cmd)
 	}
-	return r.commit(ctx, set, r.rebuild(d)...)
+	return r.commit(ctx, set, first...)
 }
 
 // try returns the error that proposing commands on top of c would have. The state applies each

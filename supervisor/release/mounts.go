@@ -19,14 +19,8 @@ import (
 // surveyTimeout is the timeout for a host to read the mounts that are not part of a revision.
 const surveyTimeout = 20 * time.Second
 
-// CheckMounts returns an error if spec would replace a serving instance with one that has an empty
-// directory in place of the project's files.
-func (r *Releases) CheckMounts(ctx context.Context, c state.Cluster, spec state.Spec) error {
-	_, err := r.compareMounts(ctx, c, spec, nil)
-	return err
-}
-
-// compareMounts is CheckMounts, and also warns if a mount that is not part of the revision differs
+// compareMounts returns an error if spec would replace a serving instance with one that has an empty directory
+// in place of the project's files. It warns if a mount that is not part of the revision differs
 // between the client and the hosts. b may be nil. Until all hosts can store directories, it only warns.
 func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec state.Spec, b *state.Bundle) ([]string, error) {
 	if r.Survey == nil || spec.Inputs == nil || len(spec.Inputs.Unstored) == 0 {

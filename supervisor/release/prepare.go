@@ -76,7 +76,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 		warnings = append(warnings, r.Unapplied(ctx, spec)...)
 	}
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
-	warnings = slices.Concat(warnings, r.discardedVolumes(ctx, spec), r.erasedBySleep(ctx, spec), rebuildWarnings(spec, d), differences,
+	warnings = slices.Concat(warnings, r.erasedBySleep(spec), rebuildWarnings(spec, d), differences,
 		state.PasswordWarnings(c.Spec, spec), state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec),
 		r.hiddenFiles(ctx, c, spec), undoneDeploys(c, spec, d))
 	return spec, warnings, err

@@ -37,6 +37,9 @@ func (r *Releases) Preview(ctx context.Context, c state.Cluster, d exchange.Depl
 	if err := checkGroups(c, spec); err != nil {
 		return spec, nil, err
 	}
+	if _, err := dry.checkStorage(ctx, c, spec, d); err != nil {
+		return spec, nil, err
+	}
 	return spec, warnings, checkCapacity(p.short)
 }
 

@@ -2,7 +2,6 @@ package release
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"regexp"
@@ -19,48 +18,48 @@ var (
 	searchImage = regexp.MustCompile(`(^|/)(elasticsearch|opensearch|meilisearch|typesense|solr|qdrant)(:|@|$)`)
 )
 
-// erasedBySleep warns about data that is lost when a service falls asleep, which removes its
-// containers. Setup jobs do not run again on a wake.
-func (r *Releases) erasedBySleep(ctx context.Context, spec state.Spec) (warnings []string) {
+// sleeps reports whether a service of a project may fall asleep, which removes its containers.
+func sleeps(p state.Project, spec state.Spec, s state.Service) bool {
+	return !s.Once() && (p.Idle > 0 || s.Idle > 0 || spec.Services[s.SidecarOf()].Idle > 0)
+}
+
+// erasedBySleep warns about each tmpfs that a setup job may have filled. Jobs do not run again on a wake.
+func (r *Releases) erasedBySleep(spec state.Spec) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
-		s := spec.Services[name]
-		if s.Once() || (r.project.Idle == 0 && s.Idle == 0 && spec.Services[s.SidecarOf()].Idle == 0) {
-			continue
-		}
-		if what := r.volatileData(ctx, spec, s); what != "" {
-			warnings = append(warnings, fmt.Sprintf("services.%s: sleep erases %s, and jobs do not run again when it wakes; "+
-				"to keep the data, mount a volume there", name, what))
+		if s := spec.Services[name]; sleeps(r.project, spec, s) && len(inMemory(spec, s)) > 0 {
+			warnings = append(warnings, fmt.Sprintf("services.%s: sleep erases its tmpfs at %s, and jobs do not run again when it wakes; "+
+				"to keep the data, mount a volume there", name, strings.Join(inMemory(spec, s), " and ")))
 		}
 	}
 	return warnings
 }
 
-// volatileData describes the data that a service appears to store only in its container, or returns "".
-func (r *Releases) volatileData(ctx context.Context, spec state.Spec, s state.Service) string {
-	inMemory := slices.Collect(maps.Keys(s.Container.Tmpfs))
-	mounts := false
+// inMemory returns the sorted paths of the tmpfs mounts that may hold a service's data.
+func inMemory(spec state.Spec, s state.Service) []string {
+	dirs := slices.Collect(maps.Keys(s.Container.Tmpfs))
 	for _, m := range s.Container.Mounts {
 		if m.Type == "tmpfs" || isTmpfsVolume(spec, m) {
-			inMemory = append(inMemory, m.Target)
-		} else if !m.ReadOnly {
-			mounts = true
+			dirs = append(dirs, m.Target)
 		}
 	}
-	inMemory = slices.DeleteFunc(inMemory, func(dir string) bool { return state.IsScratchPath(dir) || dir == "/dev/shm" })
-	if len(inMemory) > 0 {
-		slices.Sort(inMemory)
-		return "its tmpfs at " + strings.Join(inMemory, " and ")
-	}
-	variable := slices.IndexFunc(s.Container.Environment, sqliteFile.MatchString)
-	isStore := s.Database != nil || searchImage.MatchString(cmp.Or(s.Container.Named, s.Container.Image))
-	if mounts || (variable < 0 && !isStore) || r.declaresVolumes(ctx, s) {
+	slices.Sort(dirs)
+	return slices.DeleteFunc(dirs, func(dir string) bool { return state.IsScratchPath(dir) || dir == "/dev/shm" })
+}
+
+// dataInContainer describes the data that a service appears to store outside any mount, or returns "".
+func dataInContainer(spec state.Spec, s state.Service) string {
+	isWritable := func(m state.Mount) bool { return !m.ReadOnly && m.Type != "tmpfs" && !isTmpfsVolume(spec, m) }
+	if len(inMemory(spec, s)) > 0 || slices.ContainsFunc(s.Container.Mounts, isWritable) {
 		return ""
 	}
-	if variable >= 0 {
-		name, _, _ := strings.Cut(s.Container.Environment[variable], "=")
+	if at := slices.IndexFunc(s.Container.Environment, sqliteFile.MatchString); at >= 0 {
+		name, _, _ := strings.Cut(s.Container.Environment[at], "=")
 		return "the SQLite database in " + name
 	}
-	return "its data directory"
+	if s.Database != nil || searchImage.MatchString(cmp.Or(s.Container.Named, s.Container.Image)) {
+		return "its data directory"
+	}
+	return ""
 }
 
 func isTmpfsVolume(spec state.Spec, m state.Mount) bool {
@@ -70,14 +69,4 @@ func isTmpfsVolume(spec state.Spec, m state.Mount) bool {
 		}
 	}
 	return false
-}
-
-// declaresVolumes reports whether a service's image may declare volumes. discardedVolumes warns about
-// those that are not kept, and about an image that cannot be checked.
-func (r *Releases) declaresVolumes(ctx context.Context, s state.Service) bool {
-	if r.ImageVolumes == nil {
-		return false
-	}
-	targets, err := r.ImageVolumes(ctx, s.Container.Image)
-	return err != nil || len(targets) > 0
 }

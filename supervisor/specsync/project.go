@@ -95,12 +95,16 @@ func (s *Sync) resolve(ctx context.Context, c state.Cluster) (*Edit, error) {
 		return nil, err
 	}
 	spec, warnings, err := s.Project.ResolveEdit(ctx, c, s.last.Text)
-	var temporary interface{ Temporary() bool }
-	if errors.As(err, &temporary) && temporary.Temporary() {
+	if isTemporary(err) {
 		return nil, err
 	}
 	s.pending.resolved = &Edit{Text: s.last.Text, Spec: &spec, Warnings: warnings, Err: err}
 	return s.pending.resolved, nil
+}
+
+func isTemporary(err error) bool {
+	var temporary interface{ Temporary() bool }
+	return errors.As(err, &temporary) && temporary.Temporary()
 }
 
 // pin returns a parsed spec in the form in which it is committed.

@@ -54,9 +54,9 @@ type Sync struct {
 	// CheckVersions rejects an edit that gives a database an image that cannot open its
 	// data. It may be nil.
 	CheckVersions func(ctx context.Context, c state.Cluster, spec state.Spec) error
-	// CheckMounts rejects an edit that gives serving instances an empty directory in place of
-	// files. It may be nil.
-	CheckMounts func(ctx context.Context, c state.Cluster, spec state.Spec) error
+	// CheckStorage rejects an edit that would lose or miss files, and returns the commands that must precede
+	// its revision. It may be nil.
+	CheckStorage func(ctx context.Context, c state.Cluster, spec state.Spec) ([]state.Command, error)
 	// Project syncs the project's other files once all hosts support stateformat.Sealed. It may be
 	// nil.
 	Project Project
@@ -237,10 +237,16 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 	for _, w := range slices.Concat(edit.Warnings, unsupported, state.PasswordWarnings(c.Spec, spec)) {
 		s.log.WarnContext(ctx, "compose file", "warning", w)
 	}
-	if err := s.checkEdit(ctx, c, spec); err != nil {
+	var first []state.Command
+	if err = s.checkEdit(ctx, c, spec); err == nil && s.CheckStorage != nil {
+		first, err = s.CheckStorage(ctx, c, spec)
+	}
+	if isTemporary(err) {
+		return errors.Join(err, s.problem(ctx, c, err))
+	} else if err != nil {
 		return s.problem(ctx, c, err)
 	}
-	err = s.cluster.Propose(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: s.host, By: editAuthor + s.host})
+	err = s.cluster.Propose(ctx, append(first, state.SetSpec{Spec: spec, Base: c.Spec.Revision, Host: s.host, By: editAuthor + s.host})...)
 	if err != nil {
 		return err
 	}
@@ -267,11 +273,6 @@ func (s *Sync) checkEdit(ctx context.Context, c state.Cluster, spec state.Spec) 
 			return fmt.Errorf("%w; %s", e, e.Hint())
 		} else if err != nil {
 			return err
-		}
-	}
-	if s.CheckMounts != nil {
-		if err := s.CheckMounts(ctx, c, spec); err != nil {
-			return fmt.Errorf("%w; copy the files there, or set x-local: true on the mount", err)
 		}
 	}
 	if err := errors.Join(c.CheckGroups(spec), c.CheckIsolation(spec)); err != nil {

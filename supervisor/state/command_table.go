@@ -192,6 +192,7 @@ var definitions = []definition{
 	define[RecordStorage]("record_storage", stateformat.Lifecycle),
 	define[ReportStorage]("report_storage", stateformat.Lifecycle),
 	define[ForgetStorage]("forget_storage", stateformat.Lifecycle),
+	define[ImportStorage]("import_storage", stateformat.SafeDefaults),
 	define[MarkDisk]("mark_disk", stateformat.Avoidance),
 	define[ReportRewind]("report_rewind", stateformat.Avoidance),
 	define[AcceptRewind]("accept_rewind", stateformat.Avoidance),

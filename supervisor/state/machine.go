@@ -206,7 +206,7 @@ func (c Cluster) NeedsPermanentHost(s Service) bool {
 	}
 	// A directory that the permanent hosts share, as over NFS, is not mounted on a new machine.
 	onHost := func(m Mount) bool {
-		return m.Source != "" && m.Type != "tmpfs" && m.Copy == FileCopy{} && !c.Spec.isNetworkVolume(m) && !isSystemPath(m)
+		return m.Source != "" && m.Type != "tmpfs" && m.Copy == FileCopy{} && !c.Spec.isNetworkVolume(m) && !IsSystemPath(m)
 	}
 	usesStorage := func(def Service) bool {
 		return def.HasHome() || def.Backup != nil || def.Database != nil || slices.ContainsFunc(def.Container.Mounts, onHost)

@@ -165,7 +165,7 @@ func (c Cluster) claims() claims {
 	}
 	all := claimsOf(specs...)
 	for _, s := range c.Storage.Prefix(Qualify(c.Scope(), "")) {
-		if c.Owns(s.Service) && !isSystemPath(s.Mount()) {
+		if c.Owns(s.Service) && !IsSystemPath(s.Mount()) {
 			all.mounts = append(all.mounts, s.Mount())
 		}
 	}
@@ -195,7 +195,7 @@ func claimsOf(specs ...Spec) (all claims) {
 			}
 			all.ports = append(all.ports, s.Container.Ports...)
 			for _, m := range s.Container.Mounts {
-				if m.Source != "" && m.Type != "tmpfs" && m.Copy.ID == "" && !isSystemPath(m) {
+				if m.Source != "" && m.Type != "tmpfs" && m.Copy.ID == "" && !IsSystemPath(m) {
 					all.mounts = append(all.mounts, m)
 				}
 			}

@@ -96,11 +96,12 @@ func (c Cluster) strandedSwap(t Task) bool {
 }
 
 // endSwap lets the services of a successful swap start without a backoff, because their
-// failures may have been caused by the old data.
+// failures may have been caused by the old data. Their storage is in new directories, which may be empty.
 func (ch *change) endSwap(t Task) {
 	for name := range ch.Spec.Services {
 		if ch.StoppedBy(t, name) {
 			ch.Failures = ch.Failures.Delete(name)
+			ch.forgetDirectories(name)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (s Spec) isHostStorage(def Service, m Mount) bool {
 	// A writable mount gives its service a home unless all hosts share the storage.
 	everywhere := (!m.ReadOnly && !def.HasHome()) || slices.Contains(def.SharedMounts, m.Source) || s.isNetworkVolume(m)
 	persistent := m.Source != "" && m.Type != "tmpfs" && m.Copy == FileCopy{}
-	return persistent && !def.Global && !everywhere && !isSystemPath(m)
+	return persistent && !def.Global && !everywhere && !IsSystemPath(m)
 }
 
 func (s Spec) isNetworkVolume(m Mount) bool {
@@ -74,9 +74,9 @@ func (s Spec) isNetworkVolume(m Mount) bool {
 	return false
 }
 
-// isSystemPath reports whether a mount gives access to the host itself, as monitoring agents
+// IsSystemPath reports whether a mount gives access to the host itself, as monitoring agents
 // need, rather than to an application's data.
-func isSystemPath(m Mount) bool {
+func IsSystemPath(m Mount) bool {
 	if m.Type != "bind" {
 		return false
 	}
@@ -112,7 +112,7 @@ func (s Spec) WrittenBy(service string) []Mount {
 // or a directory that contains it.
 func (s Spec) Needs(def Service, storage Mount) bool {
 	return slices.ContainsFunc(def.Container.Mounts, func(m Mount) bool {
-		return sameSource(m, storage) || (m.Overlaps(storage) && s.ties(def, m, storage) && !isSystemPath(storage))
+		return sameSource(m, storage) || (m.Overlaps(storage) && s.ties(def, m, storage) && !IsSystemPath(storage))
 	})
 }
 
@@ -209,7 +209,7 @@ func (c Cluster) homedMembers(services []string) []GroupMember {
 func (c Cluster) leftFor(s Service) (all []Storage) {
 	c = c.For(s.Name)
 	for v := range c.Storage.Values() {
-		if _, defined := c.Spec.Services[v.Service]; defined || !c.Owns(v.Service) || !v.Current() || isSystemPath(v.Mount()) {
+		if _, defined := c.Spec.Services[v.Service]; defined || !c.Owns(v.Service) || !v.Current() || IsSystemPath(v.Mount()) {
 			continue
 		}
 		h, _ := c.Hosts.Get(v.Host)

@@ -35,6 +35,10 @@ type Storage struct {
 	// is the ID of the last instance for which that was checked.
 	Filled    bool   `json:"filled,omitempty"`
 	CheckedBy string `json:"checked_by,omitempty"`
+	// Hostname is the hostname of the container that last used the storage. Directory identifies the host's
+	// directory in which it found the storage. Both may be empty, and require stateformat.SafeDefaults.
+	Hostname  string `json:"hostname,omitempty"`
+	Directory string `json:"directory,omitempty"`
 	// Replaced is when the service moved on to other storage or another host.
 	Replaced time.Time `json:"replaced,omitzero"`
 	// Missing is set if the host did not find the data.
@@ -51,7 +55,7 @@ type StorageFault string
 const (
 	// StorageAbsent means that the volume or directory does not exist.
 	StorageAbsent StorageFault = "absent"
-	// StorageEmpty means that a database's storage exists but has lost all its
+	// StorageEmpty means that the storage exists but has lost all its
 	// files, as if it was created again or its disk is not mounted.
 	StorageEmpty StorageFault = "empty"
 )
@@ -147,10 +151,12 @@ type RecordStorage struct {
 	// that have some. See Cluster.ChecksFiles.
 	Checked bool     `json:"checked,omitempty"`
 	Filled  []string `json:"filled,omitempty"`
+	// Identity requires stateformat.SafeDefaults.
+	Identity Identity `json:"identity,omitzero"`
 }
 
 // ChecksFiles reports whether a host should check which of an instance's mounts
-// contain files. Only a database is sure never to empty its own storage.
+// contain files. Only a database is sure never to empty its own storage. For other services, see Identity.
 func (c Cluster) ChecksFiles(i Instance) bool {
 	s, _ := c.Service(i.Service)
 	return i.Phase == Ready && i.Revision == s.Hash && s.Stateful && s.isDatabase()
@@ -272,7 +278,7 @@ func (cmd RecordStorage) apply(ch *change) error {
 			s.CheckedBy = i.ID
 			s.Filled = s.Filled || (slices.Contains(cmd.Filled, s.Target) && holdsDirectory(s, ch.Spec.Services[s.Service].dataDirectories()...))
 		}
-		ch.putStorage(s)
+		ch.putStorage(s.identifiedBy(cmd.Identity))
 		ch.Homes = ch.Homes.Put(s.Service, Home{Service: s.Service, Host: s.Host, Superseded: ch.LeftBehind(s.Service)})
 	}
 	ch.Spec = ch.WithStorage(ch.Spec)
@@ -300,6 +306,7 @@ func (ch *change) moveStorage(service, host string, recovered bool) {
 	for _, s := range moved {
 		s.Host = host
 		s.Since = ch.now
+		s.Directory = ""
 		s.Missing = ""
 		s.Size = nil
 		s.Measured = time.Time{}

@@ -36,8 +36,7 @@ func (m Mount) IsAnonymous() bool {
 }
 
 // keepsAnonymous reports whether an anonymous volume at target holds data of the
-// unbound service. The volumes of jobs and of services with several instances are
-// scratch space.
+// unbound service. Jobs, and services with several instances, get a new volume for each container.
 func (s Service) keepsAnonymous(target string) bool {
 	several := s.Autoscale != nil || s.Replicas > 1 || s.OneHost || s.Global
 	if s.Once() || several || IsScratchPath(target) {
@@ -53,13 +52,15 @@ func (s Service) keepsAnonymous(target string) bool {
 	return !declared || writableAnonymous
 }
 
-// DiscardsVolume reports whether a service loses the files of a volume that its image declares at
-// target with each instance, although neither the compose file nor the path marks them as temporary.
+// KeepsAnonymous reports whether every instance of a service gets the same anonymous volume at target.
+func (s Service) KeepsAnonymous(target string) bool { return s.unbound().keepsAnonymous(target) }
+
+// DiscardsVolume reports whether each instance of a service would start with an empty anonymous volume at
+// target, although neither a tmpfs nor the path marks its files as temporary.
 func (s Service) DiscardsVolume(target string) bool {
 	s = s.unbound()
-	_, mounted := mountAt(s.Container.Mounts, target)
 	single := Service{Container: s.Container}
-	return !mounted && !s.Once() && single.keepsAnonymous(target) && !s.keepsAnonymous(target)
+	return !s.Once() && single.keepsAnonymous(target) && !s.keepsAnonymous(target)
 }
 
 // IsScratchPath reports whether a container path holds temporary files by
@@ -98,6 +99,15 @@ func (c Cluster) KeepsVolume(service, revision string, m Mount) bool {
 	}
 	scale, _ := c.Scales.Get(service)
 	return s.unbound().keepsAnonymous(m.Target) && (scale.Desired <= 1 || s.isDatabase())
+}
+
+// KeepsWrites reports whether an anonymous volume that KeepsVolume does not keep must outlive its container if the
+// container has written to it. The runs of a scheduled job would fill the disk, and a preview must leave nothing behind.
+func (c Cluster) KeepsWrites(service, revision string, m Mount) bool {
+	c = c.For(service)
+	s, _ := c.Definition(service, revision)
+	p, _ := c.Projects.Get(c.projectOf(service))
+	return !c.deletesDataOf(service) && !p.IsPreview() && !s.Scheduled() && !IsScratchPath(m.Target)
 }
 
 // WithStorage returns spec with the recorded anonymous volumes bound into its

@@ -393,6 +393,7 @@ func (ch *change) acceptEmpty(confirmed *Confirmation) {
 	for _, name := range confirmed.Storage {
 		for _, s := range ch.currentStorage(name) {
 			s.Filled = false
+			s.Directory = ""
 			ch.putStorage(s)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/engine"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
+	"github.com/supervisord/supervisord/supervisor/internal/preflight"
 	"github.com/supervisord/supervisord/supervisor/internal/project"
 	"github.com/supervisord/supervisord/supervisor/membership"
 	"github.com/supervisord/supervisord/supervisor/peer"
@@ -47,7 +48,7 @@ func (s *Daemon) newProject() *projectParts {
 func (s *Daemon) newReleases() *release.Releases {
 	names := engine.Names{Engine: s.engine}
 	return &release.Releases{
-		File: s.file, Projects: s.project.host, Survey: s.survey, Unapplied: s.unapplied().Warnings,
+		File: s.file, Projects: s.project.host, Survey: s.survey, Preflight: s.preflight, Unapplied: s.unapplied().Warnings,
 		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, PullThrough: s.pullThrough, Digest: names.Digest,
 		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes, ReadImageDirectory: s.readLocalImage,
 		SideProjects: func(p state.Project, restricted bool) release.Projects { return s.project.host.Side(p, restricted) },
@@ -78,6 +79,20 @@ func (s *Daemon) survey(ctx context.Context, h state.Host, names []string) (map[
 		return s.project.host.Fingerprints(names), nil
 	}
 	return peer.NewClient(s.wire.Client()).Fingerprints(ctx, h.Peer, names)
+}
+
+// hostProject implements peer.Project.
+type hostProject struct {
+	*project.Host
+	*engine.Engine
+}
+
+// preflight implements release.Releases.Preflight.
+func (s *Daemon) preflight(ctx context.Context, h state.Host, q preflight.Query) (preflight.Findings, error) {
+	if h.Name == s.options.Host || s.wire == nil {
+		return s.engine.Preflight(ctx, q)
+	}
+	return peer.NewClient(s.wire.Client()).Preflight(ctx, h.Peer, q)
 }
 
 // useKeys makes the replica encrypt revisions.

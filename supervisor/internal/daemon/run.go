@@ -83,7 +83,7 @@ func (s *Daemon) serveHosts(ctx context.Context) error {
 	log := s.options.Log.With("part", "peer")
 	services := s.node.Services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
 	services.History = s.history
-	services.Project = s.project.host
+	services.Project = hostProject{s.project.host, s.engine}
 	services.Checks = s.checks
 	services.Registry = registry{s}
 	services.Migrations = s.sandbox

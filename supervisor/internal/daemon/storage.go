@@ -22,11 +22,20 @@ func (r storageRecords) Expected() []state.Storage {
 // Keeps implements engine.Records.
 func (r storageRecords) Keeps(service, revision string, m state.Mount) bool {
 	c, _ := r.replica.Current()
+	return !r.deletesVolumes(c, service) && c.KeepsVolume(service, revision, m)
+}
+
+// KeepsWrites implements engine.Records.
+func (r storageRecords) KeepsWrites(service, revision string, m state.Mount) bool {
+	c, _ := r.replica.Current()
+	return !r.deletesVolumes(c, service) && c.KeepsWrites(service, revision, m)
+}
+
+// deletesVolumes reports whether the project of a service is being removed with its volumes. If a volume is not
+// recorded yet, nothing identifies it once its container is gone.
+func (r storageRecords) deletesVolumes(c state.Cluster, service string) bool {
 	self, _ := c.Hosts.Get(r.host)
 	leftover := slices.ContainsFunc(self.Leftovers, func(l state.Leftover) bool { return c.In(l.Project).Owns(service) })
-	if p, _ := c.Projects.Get(c.ProjectOf(service)); leftover || (p.Removing() && p.Removal.Volumes) {
-		// If the volume is not recorded yet, nothing identifies it once its container is gone.
-		return false
-	}
-	return c.KeepsVolume(service, revision, m)
+	p, _ := c.Projects.Get(c.ProjectOf(service))
+	return leftover || (p.Removing() && p.Removal.Volumes)
 }

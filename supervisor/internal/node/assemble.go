@@ -229,7 +229,7 @@ func (n *Node) newSync(p Parts) *specsync.Sync {
 	s.Project = p.Project
 	if n.Releases != nil {
 		s.CheckVersions = n.Releases.CheckVersions
-		s.CheckMounts = n.Releases.CheckMounts
+		s.CheckStorage = n.Releases.CheckEdit
 		s.Pin = func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec {
 			return n.Releases.Pin(ctx, c, spec, func(string) bool { return false })
 		}
