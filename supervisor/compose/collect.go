@@ -145,7 +145,7 @@ func (p *parser) incomplete() bool {
 		_, err := p.files.load(name)
 		return err != nil && !errors.Is(err, errTooLarge) && !errors.Is(err, errNotRegular) && name != filepath.Join(p.dir, ".env")
 	}
-	return len(p.errs) > 0 && (p.usage.unset || slices.ContainsFunc(p.files.list(), lacks))
+	return len(p.errs) > 0 && (len(p.usage.unset) > 0 || slices.ContainsFunc(p.files.list(), lacks))
 }
 
 // clientName returns a file's name in a bundle.

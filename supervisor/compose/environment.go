@@ -200,6 +200,8 @@ func (r *report) environment(p place, s types.ServiceConfig, env variables, f *f
 		if val == nil {
 			if s, ok := env[name]; ok {
 				own[name] = s
+			} else {
+				r.usage.omitted = append(r.usage.omitted, name)
 			}
 			continue
 		}

@@ -73,8 +73,11 @@ type usage struct {
 	// names that were looked up.
 	process, dotEnv variables
 	asked           map[string]bool
-	// unset reports whether a variable was looked up and is not set.
-	unset bool
+	// unset is the set of the variables that were looked up and are not set. emptied lists the uses of those that have no default.
+	unset   map[string]bool
+	emptied []Emptied
+	// omitted lists the entries of environment keys that have no value, and that no variable supplies.
+	omitted []string
 	// kinds maps paths to their purpose, and local is the set of paths with x-local.
 	kinds map[string]state.InputKind
 	local map[string]bool
@@ -88,7 +91,9 @@ type usage struct {
 // ask records that a variable was looked up.
 func (u *usage) ask(name string, set bool) {
 	put(&u.asked, name, true)
-	u.unset = u.unset || !set
+	if !set {
+		put(&u.unset, name, true)
+	}
 }
 
 // use records a purpose of a file. Of several purposes, the most sensitive is kept.

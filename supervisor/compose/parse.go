@@ -33,6 +33,7 @@ type Project struct {
 	Inputs map[string]string
 	// Substitutions lists the values that use variables.
 	Substitutions []Substitution
+	Unset         Unset
 }
 
 // Options holds the inputs for parsing a file, other than its text.
@@ -66,6 +67,8 @@ type Options struct {
 	DotEnv string
 	// KeepDotEnv gives the project's own .env to the services that list both .env and a preview's env file.
 	KeepDotEnv bool
+	// Unconverted accepts the ports of data stores that package draft closes.
+	Unconverted bool
 	// Side is zero for the main project.
 	Side Side
 }
@@ -209,7 +212,7 @@ func (p *parser) project() (*Project, error) {
 	p.spec.Source = string(p.text)
 	return &Project{
 		Spec: p.spec, Builds: p.builds, Files: p.files.list(), Warnings: p.sortedWarnings(),
-		Inputs: p.files.inputs(p.text, p.options.Options), Substitutions: p.substitutions,
+		Inputs: p.files.inputs(p.text, p.options.Options), Substitutions: p.substitutions, Unset: p.usage.unsetVariables(),
 	}, nil
 }
 
@@ -252,7 +255,11 @@ func (r *report) read(ctx context.Context, node *yaml.Node, env variables, files
 		b.restrictKeys()
 	}
 	b.project = r.load(ctx, written, name, dir, env)
-	return b.spec(name), b.builds
+	spec := b.spec(name)
+	if !opts.Unconverted {
+		b.checkOpenStores(spec)
+	}
+	return spec, b.builds
 }
 
 // File is a host's compose file together with that host's variables. Other

@@ -213,6 +213,7 @@ func (r *resolver) interpolate(p place, v *value) {
 		}
 		if !ok && uses[name] > 0 {
 			unset = append(unset, shownVariable(v.raw, name))
+			r.usage.noteEmptied(p, v.raw, name)
 			delete(uses, name)
 		}
 		return s, ok

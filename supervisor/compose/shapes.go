@@ -196,8 +196,7 @@ func shortMount(r *report, p place, v *value) {
 	case !strings.HasPrefix(m.Target, "/"):
 		r.at(p, v, v.written()+": the target is not absolute", "SOURCE:/TARGET")
 	case unknownOption(v.text):
-		r.warn(p, "an unknown option is ignored, and the mount is writable unless it has ro; separate options with commas, as in ro,z")
-		expandHome(r, p, v)
+		r.at(p, v, "an option is unknown, so a mount that is meant to be read-only would be writable", "options that are separated by commas, as in ro,z")
 	default:
 		expandHome(r, p, v)
 	}

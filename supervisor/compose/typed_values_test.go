@@ -15,13 +15,12 @@ func TestDoubtfulValuesAreWarnings(t *testing.T) {
 	const settings = "services: {web: {image: a}}\nx-supervisor: "
 	const job = "services:\n  web: {image: a, depends_on: {job: {condition: service_completed_successfully}}}\n  job: {image: a, x-deploy: "
 	for text, want := range map[string]string{
-		settings + `{maintenance: {schedule: "* 4 * * sun"}}`:                       "at least 4 hours apart",
-		settings + `{maintenance: {schedule: "0 1,12,23 * * *"}}`:                   "at least 4 hours apart",
-		settings + "{backup: {s3: {credentials_file: empty}}}":                      "unusable",
-		settings + "{backup: {age_identity_file: empty}}":                           "unusable",
-		job + "{rehearsal: {max_lock: 0s}}}":                                        "0 means no limit",
-		job + "{rehearsal: {max_duration: 0s}}}":                                    "0 selects the default of one hour",
-		"services: {web: {image: a, volumes: [data:/data:rwz]}}\nvolumes: {data: }": "unknown option is ignored",
+		settings + `{maintenance: {schedule: "* 4 * * sun"}}`:     "at least 4 hours apart",
+		settings + `{maintenance: {schedule: "0 1,12,23 * * *"}}`: "at least 4 hours apart",
+		settings + "{backup: {s3: {credentials_file: empty}}}":    "unusable",
+		settings + "{backup: {age_identity_file: empty}}":         "unusable",
+		job + "{rehearsal: {max_lock: 0s}}}":                      "0 means no limit",
+		job + "{rehearsal: {max_duration: 0s}}}":                  "0 selects the default of one hour",
 	} {
 		options := compose.Options{FS: fstest.MapFS{"shop/empty": {}}, CheckKeys: true}
 		p, err := compose.Parse(t.Context(), "/shop/compose.yml", []byte(text), options)

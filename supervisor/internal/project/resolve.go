@@ -32,6 +32,8 @@ type sources struct {
 	visible func(path string) bool
 	// replaces is the active spec if the result is a new revision, whose key files must be usable.
 	replaces *state.Spec
+	// checkUnset rejects a spec for the variables that it lacks. It may be nil.
+	checkUnset func(spec state.Spec, unset compose.Unset) error
 }
 
 // identifier returns the function that computes the IDs of files and variables.
@@ -77,6 +79,11 @@ func (h *Host) gather(ctx context.Context, text []byte, s sources) (spec state.S
 	p, consulted, err := compose.Gather(ctx, h.file.Path, text, g)
 	if err != nil {
 		return spec, nil, consulted, err
+	}
+	if s.checkUnset != nil {
+		if err := s.checkUnset(p.Spec, p.Unset); err != nil {
+			return spec, nil, consulted, err
+		}
 	}
 	for _, w := range p.Warnings {
 		warnings = append(warnings, w.String())
@@ -153,6 +160,7 @@ func (h *Host) Resolve(ctx context.Context, c state.Cluster, text []byte, b *sta
 	s := h.hostSources(c.Spec, r)
 	h.mu.Unlock()
 	s.directories = h.storesDirectory(ctx, c, b)
+	s.checkUnset = keepsValues(c, b)
 	t := h.newTracer(c, r, s.files, b, identify)
 	if err == nil && b != nil {
 		err = h.addBundle(&s, *b, c.Spec, r)
@@ -332,6 +340,7 @@ func (h *Host) ResolveEdit(ctx context.Context, c state.Cluster, text string) (s
 		return state.Spec{}, nil, err
 	}
 	s.directories = h.storesDirectory(ctx, c, nil)
+	s.checkUnset = keepsValues(c, nil)
 	spec, warnings, consulted, err := h.gather(ctx, []byte(text), s)
 	if err == nil {
 		err = h.newTracer(c, r, s.files, nil, identify).trace(spec.Inputs)

@@ -45,6 +45,7 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 	from := s.revisionSources(c.Spec)
 	from.visible = fence.visible
 	from.replaces = &c.Spec
+	from.checkUnset = keepsValues(c, b)
 	if b != nil {
 		if err := cmp.Or(fence.checkBundle(*b), s.addBundle(&from, *b)); err != nil {
 			return state.Spec{}, nil, err

@@ -7,10 +7,7 @@ import "strings"
 // "docker.io/library/postgres:16" is postgres. It returns "" for unknown
 // images.
 func Engine(image string) string {
-	name, _, _ := strings.Cut(image, "@")
-	name = name[strings.LastIndex(name, "/")+1:]
-	name, _, _ = strings.Cut(name, ":")
-	switch name {
+	switch baseName(image) {
 	case "postgres", "postgresql", "postgis", "pgvector", "timescaledb", "timescaledb-ha":
 		return "postgres"
 	case "mysql", "mysql-server", "mariadb", "percona", "percona-server":
@@ -19,4 +16,11 @@ func Engine(image string) string {
 		return "redis"
 	}
 	return ""
+}
+
+// baseName returns the last part of an image's name, without its tag and digest.
+func baseName(image string) string {
+	name, _, _ := strings.Cut(image, "@")
+	name, _, _ = strings.Cut(name[strings.LastIndex(name, "/")+1:], ":")
+	return name
 }
