@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "rewrite the expected results")
 
 func source(t *testing.T, text []byte, files fstest.MapFS) draft.Source {
 	t.Helper()
-	src := draft.Source{File: "compose.yml", Dir: "/srv/shop", Text: text, Options: compose.Options{Dir: "/srv/shop", FS: files}}
+	src := draft.Source{File: "compose.yml", Dir: "/srv/shop", Text: text, Options: compose.Options{Dir: "/srv/shop", FS: files, Unconverted: true}}
 	if files["srv/shop/override.yml"] != nil {
 		src.Options.Overrides = []string{"/srv/shop/override.yml"}
 	}
@@ -40,7 +40,7 @@ func result(t *testing.T, src draft.Source, o draft.Options) string {
 	if err != nil {
 		return fmt.Sprintf("error: %v\n", err)
 	}
-	src.Options.Overrides = nil
+	src.Options.Overrides, src.Options.Unconverted = nil, false
 	p, err := compose.Parse(t.Context(), src.File, f.Text, src.Options)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, f.Text)

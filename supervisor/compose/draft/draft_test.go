@@ -46,7 +46,7 @@ func TestFromAddsMissingKeys(t *testing.T) {
 		{"the operator knows better", app + "    ports: [\"3000:3000\"]\n", draft.Options{Port: 4000, Image: "acme/app:2"}, "app", 4000, 4, ""},
 		{"data", app + "    expose: [\"3000\"]\n    volumes: [\"data:/data\"]\nvolumes: {data: }\n", draft.Options{}, "app", 3000, 0, "runs as a single instance"},
 		{"source code", app + "    ports: [\"3000:3000\"]\n    volumes: [\".:/app\"]\n", draft.Options{}, "app", 3000, 0, "mounts the host directory /srv/shop"},
-		{"a database", app + "    expose: [\"3000\"]\n  db:\n    image: postgres:16\n    ports: [\"5432:5432\"]\n", draft.Options{}, "app", 3000, 4, "db is open to the network on port 5432"},
+		{"a database", app + "    expose: [\"3000\"]\n  db:\n    image: postgres:16\n    ports: [\"5432:5432\"]\n", draft.Options{}, "app", 3000, 4, "db publishes 5432:5432 only on 127.0.0.1"},
 		{"a site that is there", app + "    x-ingress: {hosts: [a.example.com], port: 5000}\n", draft.Options{}, "app", 5000, 0, "already has x-ingress"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

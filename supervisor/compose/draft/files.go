@@ -35,10 +35,10 @@ type placed struct{ source, target string }
 
 // stage is the final stage of a Dockerfile.
 type stage struct {
-	found  bool
-	from   string
-	expose []string
-	copies []placed
+	found           bool
+	from            string
+	expose, volumes []string
+	copies          []placed
 }
 
 // stage returns the stage of a Dockerfile that a build produces.
@@ -75,6 +75,8 @@ func (d disk) stage(b compose.Build) stage {
 			}
 		case verb == "EXPOSE":
 			s.expose = append(s.expose, args...)
+		case verb == "VOLUME":
+			s.volumes = append(s.volumes, strings.FieldsFunc(strings.Join(args, " "), func(c rune) bool { return strings.ContainsRune(`[]", `, c) })...)
 		case verb == "COPY" && len(args) == 2:
 			s.copies = append(s.copies, placed{path.Join(b.Context, args[0]), args[1]})
 		}

@@ -80,7 +80,7 @@ func convert(src Source, o Options, check func([]byte) error) (File, error) {
 	if text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")); !bytes.HasSuffix(text, []byte("\n")) {
 		text = append(text, '\n')
 	}
-	c := &conversion{File: File{Text: text}, Options: o, src: src, services: servicesOf(src), check: check, done: map[string]bool{}}
+	c := &conversion{File: File{Text: text}, Options: o, src: src, services: servicesOf(src, o), check: check, done: map[string]bool{}}
 	if err := c.route(); err != nil {
 		return File{}, err
 	}
@@ -93,6 +93,7 @@ func convert(src Source, o Options, check func([]byte) error) (File, error) {
 	for _, s := range c.services {
 		c.remark(s)
 	}
+	c.backUp()
 	c.remarkPaths()
 	if crlf {
 		c.Text = bytes.ReplaceAll(c.Text, []byte("\n"), []byte("\r\n"))
@@ -100,7 +101,7 @@ func convert(src Source, o Options, check func([]byte) error) (File, error) {
 	return c.File, c.err
 }
 
-func servicesOf(src Source) []service {
+func servicesOf(src Source, o Options) []service {
 	var all []service
 	for _, name := range slices.Sorted(maps.Keys(src.Project.Spec.Services)) {
 		s := service{Service: src.Project.Spec.Services[name]}
@@ -108,6 +109,7 @@ func servicesOf(src Source) []service {
 			s.built = disk{src.Options.FS}.stage(src.Project.Builds[i])
 		}
 		s.role = roleOf(s)
+		s.anonymous = anonymousVolumes(s, o)
 		all = append(all, s)
 	}
 	return all
@@ -188,13 +190,18 @@ func (c *conversion) get(path ...string) *yaml.Node {
 
 // setOwn sets a key of a service that no other service may inherit.
 func (c *conversion) setOwn(v *yaml.Node, s service, key string) {
-	for _, other := range c.services {
-		base := c.get("services", other.Name, "extends")
-		if base != nil && lookup(base, "file") == nil && cmp.Or(lookup(base, "service"), base).Value == s.Name && c.err == nil {
-			c.err = fmt.Errorf("%s extends %s and would inherit %s: move their common keys to an anchor", other.Name, s.Name, key)
-		}
+	if heirs := c.heirsOf(s); len(heirs) > 0 && c.err == nil {
+		c.err = fmt.Errorf("%s extends %s and would inherit %s: move their common keys to an anchor", heirs[0].Name, s.Name, key)
 	}
 	c.set(v, "services", s.Name, key)
+}
+
+// heirsOf returns the services that extend a service.
+func (c *conversion) heirsOf(s service) []service {
+	return filter(c.services, func(other service) bool {
+		base := c.get("services", other.Name, "extends")
+		return base != nil && lookup(base, "file") == nil && cmp.Or(lookup(base, "service"), base).Value == s.Name
+	})
 }
 
 func (c *conversion) setImage(s service) {

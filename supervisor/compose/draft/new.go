@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Options describes the service that receives requests. All fields are optional
@@ -19,6 +21,16 @@ type Options struct {
 	Host string
 	// Email is the contact for the CA, if an existing file has HTTPS.
 	Email string
+	// ImageVolumes returns the paths that an image declares as volumes, if the image is available. It may be nil.
+	ImageVolumes func(image string) []string
+}
+
+// declaredBy returns the paths of an image's volumes that may hold data.
+func (o Options) declaredBy(image string) []string {
+	if o.ImageVolumes == nil || image == "" {
+		return nil
+	}
+	return slices.DeleteFunc(o.ImageVolumes(image), state.IsScratchPath)
 }
 
 // AnyHost is the server name that matches every host name.
@@ -37,14 +49,21 @@ func New(o Options) File {
 	if o.Host == "" {
 		f.note("it responds to every hostname because none was specified: set services." + o.Service + ".x-ingress.hosts")
 	}
-	f.note("each instance can use one CPU, and it scales between 1 and 4 instances with load: adjust deploy.resources.limits and x-autoscale")
+	last := scale
+	if kept := o.declaredBy(o.Image); len(kept) > 0 {
+		last = "x-backup: {engine: files, schedule: " + strconv.Quote(nightly) + ", to: [" + backupDir + "]}"
+		f.note("it runs as a single instance with one CPU, because " + keepsVolumes(kept))
+		f.note(backupNote)
+	} else {
+		f.note("each instance can use one CPU, and it scales between 1 and 4 instances with load: adjust deploy.resources.limits and x-autoscale")
+	}
 	f.note("an instance is ready when it accepts connections on port " + strconv.Itoa(o.Port) + ": set x-ingress.health.path to a path that returns 200")
 	f.Text = []byte(`# docs/reference/configuration.md explains all keys. The file works with docker compose, too.
 services:
   ` + o.Service + `:
     image: ` + strconv.Quote(o.Image) + `
     # environment: {LOG_LEVEL: info}
-` + indent("    ", limits, ingress(o), scale))
+` + indent("    ", limits, ingress(o), last))
 	return f
 }
 

@@ -34,12 +34,11 @@ func (c *conversion) remark(s service) {
 			c.notef("%s mounts the host directory %s: if that is source code for development, remove the mount", s.Name, m.Source)
 		}
 	}
-	if (c.declareDatabase(s) || s.Database != nil) && s.Backup == nil {
-		c.notef("%s is a database without backups: add x-backup", s.Name)
-	}
+	c.declareDatabase(s)
 	if c.done[s.Name] || s.Ingress != nil {
 		return
 	}
+	s = c.closePorts(s)
 	open := slices.DeleteFunc(s.open(), func(p state.Port) bool { return p.Published == "" })
 	switch {
 	case len(open) == 0:
@@ -52,18 +51,41 @@ func (c *conversion) remark(s service) {
 	}
 }
 
-// declareDatabase sets x-database for a database whose image is built, and reports whether it did. Only the
-// Dockerfile shows what such an image is.
-func (c *conversion) declareDatabase(s service) bool {
+// clientFacing matches the stores that browsers and devices connect to.
+var clientFacing = product(`minio seaweedfs garage rustfs s3 mosquitto emqx meilisearch typesense couchdb`)
+
+// closePorts binds the ports of a data store to the loopback address, and returns the service with those ports.
+func (c *conversion) closePorts(s service) service {
+	servesClients := clientFacing.MatchString(imageName(s.Container.Image)) || clientFacing.MatchString(s.Name)
+	ports := slices.Clone(s.Container.Ports)
+	var closed []string
+	for n, p := range ports {
+		isOpen := slices.Contains(dbimage.OpenPorts(s.Service), p.Target)
+		isPrivate := s.role == store && !servesClients && !otherProtocol(p)
+		if p.HostIP == "" && (isOpen || isPrivate) {
+			closed = append(closed, portText(p))
+			ports[n].HostIP = "127.0.0.1"
+		}
+	}
+	if len(closed) > 0 {
+		c.setPorts(s, ports)
+		c.notef("%s publishes %s only on 127.0.0.1, because Docker's ports bypass the host's firewall: if other machines must connect, "+
+			"write the address that they use", s.Name, strings.Join(closed, ", "))
+	}
+	s.Container.Ports = ports
+	return s
+}
+
+// declareDatabase sets x-database for a database whose image is built. Only the Dockerfile shows what such an image is.
+func (c *conversion) declareDatabase(s service) {
 	engine := dbimage.Engine(s.built.from)
 	// A job or a backup script may be built on a database's image for its client.
 	isServer := len(s.Container.Mounts) > 0 && !s.Once() && !workerWords.MatchString(s.Name)
 	if engine == "" || !isServer || s.Database != nil || c.get("services", s.Name, "x-database") != nil {
-		return false
+		return
 	}
 	c.set(with(mapping(), "engine", scalar(engine)), "services", s.Name, "x-database")
 	c.notef("%s is built from %s, so it is checked and stopped as a database: if it runs no server, set x-database to false", s.Name, s.built.from)
-	return true
 }
 
 var sourcePath = regexp.MustCompile(`/(app|src|code|html)/?$`)

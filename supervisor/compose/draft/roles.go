@@ -66,6 +66,8 @@ type service struct {
 	role role
 	// built is the final stage of the service's Dockerfile, if it has one.
 	built stage
+	// anonymous lists the paths of the anonymous volumes that may hold data.
+	anonymous []string
 }
 
 // imageName returns an image's repository without its registry and tag.

@@ -2,6 +2,7 @@ package draft
 
 import (
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -37,8 +38,7 @@ func (c *conversion) scale(s service) {
 	least := max(s.Replicas, 1)
 	most := max(4, 2*least)
 	c.setOwn(with(with(mapping(), "min", scalar(strconv.Itoa(least))), "max", scalar(strconv.Itoa(most))), s, "x-autoscale")
-	c.notef("%s scales between %d and %d instances with load, so it must not keep sessions in memory, "+
-		"or files in a volume that only its image declares: adjust x-autoscale", s.Name, least, most)
+	c.notef("%s scales between %d and %d instances with load, so it must not keep sessions in memory: adjust x-autoscale", s.Name, least, most)
 	if migrates.MatchString(s.command()) || slices.ContainsFunc(s.Container.Environment, migratesByVariable.MatchString) {
 		c.notef("every instance of %s runs migrations when it starts: move them to a service that it depends on with condition: service_completed_successfully", s.Name)
 	}
@@ -65,7 +65,25 @@ func (c *conversion) single(s service) string {
 	if len(private) > 0 {
 		why = append(why, "it can write to "+strings.Join(private, ", ")+": mount what it only reads with :ro, and set x-shared: host on what several instances can write to")
 	}
+	if len(s.anonymous) > 0 {
+		why = append(why, keepsVolumes(s.anonymous))
+	}
 	return strings.Join(why, "; and because ")
+}
+
+func keepsVolumes(targets []string) string {
+	return "it has an anonymous volume at " + strings.Join(targets, ", ") + ": mount a volume with x-shared: host there, or a tmpfs if the files are temporary"
+}
+
+// anonymousVolumes returns the value of service.anonymous.
+func anonymousVolumes(s service, o Options) []string {
+	targets := slices.Concat(o.declaredBy(s.Container.Image), o.declaredBy(s.built.from), s.built.volumes)
+	for _, m := range s.Container.Mounts {
+		targets = append(targets, m.Target)
+	}
+	slices.Sort(targets)
+	single := state.Service{Container: s.Container}
+	return slices.DeleteFunc(slices.Compact(targets), func(target string) bool { return !path.IsAbs(target) || !single.KeepsAnonymous(target) })
 }
 
 // written returns the mounts that make a service stateful.

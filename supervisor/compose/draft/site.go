@@ -199,27 +199,35 @@ func (c *conversion) unpublish(s service, target int) service {
 		return s
 	}
 	var removed []string
-	rest := list()
 	for _, p := range s.Container.Ports {
 		if gone(p) {
 			removed = append(removed, portText(p))
-		} else {
-			rest.Content = append(rest.Content, quoted(portText(p)))
 		}
 	}
-	path := []string{"services", s.Name, "ports"}
-	c.set(nil, path...)
-	switch {
-	case c.get("services", s.Name, "extends") != nil:
-		rest.Tag = "!override"
-		c.set(rest, path...)
-	case len(kept) > 0 || c.get(path...) != nil:
-		// An explicit list also hides the ports of a merge key.
-		c.set(rest, path...)
-	}
+	c.setPorts(s, kept)
 	c.notef("%s no longer publishes %s, because instances cannot share a host port: clients must use the site's address", s.Name, strings.Join(removed, ", "))
 	s.Container.Ports = kept
 	return s
+}
+
+// setPorts replaces the ports of a service, including those that it inherits.
+func (c *conversion) setPorts(s service, ports []state.Port) {
+	all := list()
+	for _, p := range ports {
+		all.Content = append(all.Content, quoted(portText(p)))
+	}
+	path := []string{"services", s.Name, "ports"}
+	if len(ports) == 0 {
+		c.set(nil, path...)
+	}
+	switch {
+	case c.get("services", s.Name, "extends") != nil:
+		all.Tag = "!override"
+		c.set(all, path...)
+	case len(ports) > 0 || c.get(path...) != nil:
+		// An explicit list also hides the ports of a merge key.
+		c.set(all, path...)
+	}
 }
 
 // portText returns a port in the short form.

@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	buildtypes "github.com/docker/docker/api/types/build"
@@ -246,4 +248,21 @@ func read(from io.Reader, onProgress func(string)) (id string, err error) {
 		err = errors.New("the engine did not report an image ID")
 	}
 	return id, err
+}
+
+// Volumes returns the sorted paths that an image declares as volumes. It does not pull the image.
+func Volumes(ctx context.Context, host, image string) (targets []string, err error) {
+	api, err := engine.NewClient(host)
+	if err != nil {
+		return nil, fmt.Errorf("dial engine: %w", err)
+	}
+	defer func() { err = errors.Join(err, api.Close()) }()
+	found, err := api.ImageInspect(ctx, image)
+	if err != nil {
+		return nil, fmt.Errorf("inspect %s: %w", image, err)
+	}
+	if found.Config == nil {
+		return nil, nil
+	}
+	return slices.Sorted(maps.Keys(found.Config.Volumes)), nil
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,16 +15,18 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/compose/draft"
+	"github.com/supervisord/supervisord/supervisor/engine/build"
 )
 
 const newHelp = `new writes a starter compose file and lists the assumptions it made. It does not
 need a running daemon and never overwrites a file.
 
 With --from, it starts from an existing docker compose file. It puts the site
-behind x-ingress, adds x-autoscale to the application, and lists every change of
-behavior. If the project has its own reverse proxy, it reads the proxy's
-configuration. It fails if the web service is unclear. Without --from, the file
-has a single service that runs --image.
+behind x-ingress, adds x-autoscale to the application and x-backup to its data,
+closes the ports of data stores, and lists every change of behavior. If the
+project has its own reverse proxy, it reads the proxy's configuration. It fails
+if the web service is unclear. Without --from, the file has a single service
+that runs --image.
 
 Run "supervisord up" to start the result.`
 
@@ -94,6 +97,7 @@ func (f *newFlags) draft(ctx context.Context, e cli.Env) (d draft.File, project 
 	if f.Port < 0 || f.Port > 65535 {
 		return d, nil, cli.Usage(fmt.Errorf("--port %d: must be between 1 and 65535", f.Port))
 	}
+	f.ImageVolumes = func(image string) []string { return localImageVolumes(ctx, image) }
 	if f.from == "" {
 		if len(f.overrides) > 0 {
 			return d, nil, cli.Usage(errors.New("--override requires --from"))
@@ -122,12 +126,13 @@ func (f *newFlags) fromFile(ctx context.Context, e cli.Env) (d draft.File, err e
 	if src.Options, err = optionsFor(e, f.from, f.overrides...); err != nil {
 		return d, err
 	}
-	src.Dir = src.Options.Dir
+	src.Dir, src.Options.Unconverted = src.Options.Dir, true
 	if src.Project, err = compose.Parse(ctx, f.from, text, src.Options); err != nil {
 		// The env files may already have moved next to the output file.
 		if src.Options, err = optionsFor(e, f.output, f.overrides...); err != nil {
 			return d, err
 		}
+		src.Options.Unconverted = true
 		if src.Project, err = parseDraft(ctx, e, f.from, text, src.Options); err != nil {
 			return d, err
 		}
@@ -136,6 +141,18 @@ func (f *newFlags) fromFile(ctx context.Context, e cli.Env) (d draft.File, err e
 		return d, cli.Invalid(fmt.Errorf("%s: %w", f.from, err))
 	}
 	return d, nil
+}
+
+// localImageVolumes returns the volumes that an image on this machine declares. If Docker or the image is
+// missing here, it returns none, and the deploy finds them.
+func localImageVolumes(ctx context.Context, image string) []string {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	targets, err := build.Volumes(ctx, "", image)
+	if err != nil {
+		return nil
+	}
+	return targets
 }
 
 // optionsFor returns the options that resolve paths relative to a file.
