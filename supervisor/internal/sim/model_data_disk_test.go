@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/big"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -278,6 +280,7 @@ func (e storageEngine) Prepare(ctx context.Context, spec state.Spec) error {
 func (e storageEngine) Launch(ctx context.Context, l agent.Launch) (agent.Container, error) {
 	unlock := e.host.model.lock()
 	e.host.launches[l.Name] = l
+	e.host.checkHostname(l)
 	err := e.host.missingStorage(l)
 	unlock()
 	if err != nil {
@@ -314,7 +317,7 @@ func (e storageEngine) Stop(ctx context.Context, id string, grace time.Duration)
 func (e storageEngine) List(ctx context.Context) ([]agent.Container, error) {
 	all, err := e.Engine.List(ctx)
 	for n := range all {
-		all[n].Mounts = e.host.model.writableMounts(all[n].ID)
+		all[n] = e.host.model.withStorage(all[n])
 	}
 	return all, err
 }
@@ -330,19 +333,32 @@ func (e storageEngine) Limit(ctx context.Context, id string, to state.Resources)
 }
 
 func (e storageEngine) withMounts(c agent.Container, err error) (agent.Container, error) {
-	c.Mounts = e.host.model.writableMounts(c.ID)
-	return c, err
+	return e.host.model.withStorage(c), err
 }
 
-// writableMounts returns agent.Container.Mounts.
-func (d *dataModel) writableMounts(container string) (all []state.Mount) {
+// withStorage returns a container with its Mounts and its Identity.
+func (d *dataModel) withStorage(c agent.Container) agent.Container {
 	defer d.lock()()
-	if k, exists := d.containers[container]; exists {
+	c.Mounts = nil
+	if k, exists := d.containers[c.ID]; exists {
+		c.Identity.Hostname = k.hostname()
 		for _, m := range k.mounts {
 			if !m.ReadOnly {
-				all = append(all, state.Mount{Type: m.Type, Source: m.Source, Target: m.Target})
+				c.Mounts = append(c.Mounts, state.Mount{Type: m.Type, Source: m.Source, Target: m.Target})
 			}
 		}
 	}
-	return all
+	return c
+}
+
+func (k *dataContainer) hostname() string { return cmp.Or(k.launch.Hostname, k.id) }
+
+// checkHostname checks that a stateful service which has served from its storage starts under a name that it has had.
+func (h *dataHost) checkHostname(l agent.Launch) {
+	c := h.model.cluster
+	s, _ := c.Service(l.Service)
+	hasServed := slices.ContainsFunc(l.Storage, func(v state.Storage) bool { return v.Service == l.Service && v.Served })
+	if hasServed && l.OwnsData && l.Revision == s.Hash && !s.HasStandby() && c.Supports(stateformat.SafeDefaults) && l.Hostname == "" {
+		h.model.fail("same-hostname", "%s starts on its data with a new hostname", l.Instance)
+	}
 }
