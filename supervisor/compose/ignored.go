@@ -48,7 +48,7 @@ func (b *builder) warnIgnored(p place, s state.Service, config types.ServiceConf
 		}
 	}
 	b.warnRestartPolicy(p, s, config)
-	b.warnVolumesFrom(p, config)
+	b.checkVolumesFrom(p, config)
 }
 
 func (b *builder) warnRestartPolicy(p place, s state.Service, config types.ServiceConfig) {
@@ -71,14 +71,15 @@ func (b *builder) warnRestartPolicy(p place, s state.Service, config types.Servi
 	}
 }
 
-// warnVolumesFrom warns if docker compose would share more than volumesOf does.
-func (b *builder) warnVolumesFrom(p place, config types.ServiceConfig) {
+// checkVolumesFrom rejects volumes_from if docker compose would share more than volumesOf does.
+func (b *builder) checkVolumesFrom(p place, config types.ServiceConfig) {
 	anonymous := func(v types.ServiceVolumeConfig) bool { return v.Type == types.VolumeTypeVolume && v.Source == "" }
 	for i, from := range config.VolumesFrom {
 		name, _, _ := strings.Cut(from, ":")
 		other, ok := b.project.Services[name]
 		if ok && (len(other.Volumes) == 0 || len(other.VolumesFrom) > 0 || slices.ContainsFunc(other.Volumes, anonymous)) {
-			b.warn(p.child("volumes_from", index(i)), "shares only the named volumes and bind mounts that "+quote(name)+" lists in volumes; mount a named volume in both services")
+			b.path(p.child("volumes_from", index(i)), "this would share only the named volumes and bind mounts that "+quote(name)+" lists in volumes",
+				"a named volume that both services mount")
 		}
 	}
 }

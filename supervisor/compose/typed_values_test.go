@@ -74,3 +74,12 @@ func TestFileNameInAnotherEncodingIsExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestVolumesFromIsCompleteOrRejected(t *testing.T) {
+	for keys, isRejected := range map[string]bool{`volumes: ["/srv:/srv"]`: false, `volumes: ["/srv:/srv", /anonymous]`: true, "": true} {
+		text := "services: {web: {image: a, volumes_from: [code]}, code: {image: b, " + keys + "}}"
+		if _, err := compose.Parse(t.Context(), "/shop/compose.yml", []byte(text), compose.Options{}); (err != nil) != isRejected {
+			t.Errorf("%s: got %v, want a rejection: %t", keys, err, isRejected)
+		}
+	}
+}

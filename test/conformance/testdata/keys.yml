@@ -145,7 +145,7 @@
 - under: services.*
   with: {services: {db: {image: db, volumes: [/anonymous]}}}
   keys:
-    volumes_from: [[db], warned, "volumes_from[0]: shares only the named volumes"]
+    volumes_from: [[db], rejected, "volumes_from[0]: this would share only the named volumes"]
 - under: services.*
   with: {services: {web: {extends: {service: base}}}}
   keys:
