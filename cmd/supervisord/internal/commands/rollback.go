@@ -79,6 +79,7 @@ With --with-data, --timeout applies only if you set it.`,
 	c.Flags().BoolVar(&readmit, "readmit", false, "also restore users, addresses, ports and credentials that a later revision has locked out")
 	confirm.register(c)
 	w.Register(c)
+	cli.GroupFlags(c, "Flags that override safety checks", "change-storage", "no-version-check", "readmit", "replace-project")
 	return c
 }
 
