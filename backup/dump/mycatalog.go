@@ -177,23 +177,3 @@ func myCount(ctx context.Context, s *session, name string) (f found, err error) 
 	}
 	return f, nil
 }
-
-// roundedColumns returns an entry for Content.Left if a database has FLOAT columns without a scale. The server
-// prints six digits of their values, for the dump tool and for the checksums alike.
-func (m *mysql) roundedColumns(ctx context.Context, database string) ([]string, error) {
-	db := quoteMy(database)
-	columns, err := myRows[string](ctx, m, `SELECT JSON_QUOTE(CONCAT(TABLE_NAME, '.', COLUMN_NAME)) FROM information_schema.COLUMNS
-WHERE TABLE_SCHEMA = `+db+` AND DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL
-	AND TABLE_NAME NOT IN (SELECT TABLE_NAME FROM information_schema.VIEWS WHERE TABLE_SCHEMA = `+db+`) ORDER BY 1;`)
-	if err != nil {
-		return nil, fmt.Errorf("list the FLOAT columns of %s: %w", database, err)
-	}
-	if len(columns) == 0 {
-		return nil, nil
-	}
-	const most = 20
-	if n := len(columns); n > most {
-		columns = append(columns[:most], fmt.Sprintf("and %d more", n-most))
-	}
-	return []string{fmt.Sprintf("digits after the sixth in the FLOAT columns of database %s (%s): change them to DOUBLE", database, strings.Join(columns, ", "))}, nil
-}

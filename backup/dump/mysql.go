@@ -58,7 +58,7 @@ const myLogin = ` ${SVD_LOGIN:+"--defaults-extra-file=$SVD_LOGIN"} ${SVD_HOST:+-
 
 // myAsk runs SQL from standard input in database $1, if set. In binary mode the
 // client runs none of its own commands except DELIMITER.
-const myAsk = myEnv + `exec $client` + myLogin + `--batch --raw --unbuffered --skip-column-names --binary-mode --default-character-set=utf8mb4 ${1:+--database="$1"}`
+const myAsk = myEnv + `exec $client` + myLogin + `--batch --quick --raw --unbuffered --skip-column-names --binary-mode --default-character-set=utf8mb4 ${1:+--database="$1"}`
 
 // myLoad loads a dump into database $1, in the same mode as myAsk.
 const myLoad = myEnv + `exec $client` + myLogin + `--batch --binary-mode --default-character-set=utf8mb4 --database="$1"`
@@ -83,15 +83,18 @@ const myHistograms = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE
 
 // myDump dumps database $1 and then prints the marker $2. $3 is the result of
 // myHistograms. Further arguments exclude objects.
-const myDump = myEnv + guard + compressScript + `
+const myDump = myDumpFunction + `squeezed "$@" && printf %s "$mark"`
+
+// myDumpPlain is myDump without compression.
+const myDumpPlain = myDumpFunction + `dump "$@" && printf %s "$mark"`
+
+const myDumpFunction = myEnv + guard + compressScript + `
 db=$1 mark=$2 histograms=$3; shift 3
 ` + myMore + `
 dump() {
 	guard $dump` + myLogin + `--single-transaction --quick --skip-add-locks --routines --triggers --events --hex-blob --no-tablespaces \
 		--default-character-set=utf8mb4 $more "$@" -- "$db"
 }
-squeezed "$@" || exit
-printf %s "$mark"
 `
 
 func (m *mysql) sql(ctx context.Context, database, text string) (string, error) {
@@ -161,11 +164,6 @@ func (m *mysql) Dump(ctx context.Context, to io.Writer) (backup.Content, error) 
 		if err := m.dumpOne(ctx, out, name, &c); err != nil {
 			return c, fmt.Errorf("dump database %s: %w", name, err)
 		}
-		rounded, err := m.roundedColumns(ctx, name)
-		if err != nil {
-			return c, err
-		}
-		c.Left = append(c.Left, rounded...)
 	}
 	if len(c.Databases) == 0 {
 		return c, errors.New("the server has no database to back up")
@@ -202,24 +200,19 @@ func (m *mysql) dumpOne(ctx context.Context, out *bundler, name string, c *backu
 	if err != nil {
 		return err
 	}
+	tool := myTool{mysql: m, database: name, histograms: histograms, to: out.stream(member(name, dumpEnding))}
+	if err := tool.plan(ctx, counting, v.names, c); err != nil {
+		return err
+	}
 	still := m.hold(ctx)
 	defer still.release()
 	if _, err := counting.ask(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION WITH CONSISTENT SNAPSHOT;"); err != nil {
 		return err
 	}
-	dump := out.stream(member(name, dumpEnding))
-	whole := newMarked(dump)
-	args := []string{name, whole.mark, histograms}
-	for _, view := range v.names {
-		args = append(args, "--ignore-table="+name+"."+view)
-	}
-	if err := m.run(ctx, myDump, nil, releasing{whole, still}, args...); err != nil {
+	exact, err := tool.dump(ctx, counting, still)
+	if err != nil {
 		return err
 	}
-	if err := errors.Join(whole.end(), dump.flush()); err != nil {
-		return err
-	}
-	exact := still.release()
 	got, err := myCount(ctx, counting, name)
 	if err != nil {
 		return err
@@ -235,6 +228,94 @@ func (m *mysql) dumpOne(ctx context.Context, out *bundler, name string, c *backu
 		c.Tables = append(c.Tables, t)
 	}
 	return nil
+}
+
+// myTool runs the dump tool for one database.
+type myTool struct {
+	*mysql
+	database, histograms string
+	to                   *parts
+	// exact has the tables whose rows the tool does not dump.
+	exact [][]myColumn
+	// views, sequences and histories name the objects that are no plain tables.
+	views, sequences, histories []string
+}
+
+// plan chooses the tables whose rows dumpRows reads, and adds to c what the dump will lack.
+func (t *myTool) plan(ctx context.Context, s *session, views []string, c *backup.Content) error {
+	t.views = views
+	columns, err := myColumns(ctx, s, t.database)
+	if err != nil {
+		return err
+	}
+	var rounded []string
+	if t.exact, rounded = exactTables(columns); len(rounded) > 0 {
+		c.Left = append(c.Left, fmt.Sprintf("digits after the sixth in the system-versioned FLOAT columns of database %s (%s): change them to DOUBLE",
+			t.database, strings.Join(rounded, ", ")))
+	}
+	if len(t.exact) == 0 {
+		return nil
+	}
+	tables, err := myTables(ctx, s, t.database)
+	if err != nil {
+		return fmt.Errorf("list tables: %w", err)
+	}
+	for _, table := range tables {
+		switch table.Kind {
+		case "SEQUENCE":
+			t.sequences = append(t.sequences, table.Name)
+		case "SYSTEM VERSIONED":
+			t.histories = append(t.histories, table.Name)
+		}
+	}
+	return nil
+}
+
+// dump writes the dump, and reports whether it has the rows that the session's transaction sees.
+func (t myTool) dump(ctx context.Context, s *session, still *hold) (exact bool, err error) {
+	if len(t.exact) == 0 {
+		if err := t.call(ctx, myDump, still); err != nil {
+			return false, err
+		}
+		return still.release(), t.to.flush()
+	}
+	withoutRows := []string{"--no-data"}
+	if len(t.sequences)+len(t.histories) > 0 {
+		// Only MariaDB has these objects, and this option.
+		withoutRows = nil
+		for _, columns := range t.exact {
+			withoutRows = append(withoutRows, "--ignore-table-data="+t.database+"."+columns[0].Table)
+		}
+	}
+	if err := t.call(ctx, myDumpPlain, still, append(withoutRows, "--skip-triggers")...); err != nil {
+		return false, err
+	}
+	exact = still.release() || len(t.histories) == 0
+	if err := dumpRows(ctx, s, t.exact, t.to); err != nil {
+		return false, err
+	}
+	// The triggers come last, so that loading the rows does not fire them.
+	onlyTriggers := append(t.ignoring(t.sequences), "--no-data", "--no-create-info", "--skip-routines", "--skip-events")
+	if err := t.call(ctx, myDumpPlain, still, onlyTriggers...); err != nil {
+		return false, err
+	}
+	return exact, t.to.flush()
+}
+
+func (t myTool) call(ctx context.Context, script string, still *hold, options ...string) error {
+	whole := newMarked(t.to)
+	args := slices.Concat([]string{t.database, whole.mark, t.histograms}, t.ignoring(t.views), options)
+	if err := t.run(ctx, script, nil, releasing{whole, still}, args...); err != nil {
+		return err
+	}
+	return whole.end()
+}
+
+func (t myTool) ignoring(tables []string) (options []string) {
+	for _, name := range tables {
+		options = append(options, "--ignore-table="+t.database+"."+name)
+	}
+	return options
 }
 
 const (

@@ -40,7 +40,8 @@ port=${SVD_PORT:-${PGPORT:-$(first POSTGRESQL_PORT_NUMBER POSTGRES_PORT_NUMBER)}
 [ -z "${SVD_TCP:-}" ] || export PGHOST=127.0.0.1
 export PGAPPNAME=` + pgApplication + `
 PGCONNECT_TIMEOUT=15
-PGOPTIONS="-c default_transaction_read_only=off -c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 ${SVD_PGOPTIONS:-}"
+# Without array_nulls, a restore would turn NULL in an array into text.
+PGOPTIONS="-c array_nulls=on -c default_transaction_read_only=off -c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 ${SVD_PGOPTIONS:-}"
 export PGUSER PGPASSWORD PGDATABASE PGCONNECT_TIMEOUT PGOPTIONS
 if [ -d /usr/lib/postgresql ] && ! command -v pg_dump >/dev/null 2>&1; then
 	for bin in /usr/lib/postgresql/*/bin; do PATH=$bin:$PATH; done

@@ -50,14 +50,22 @@ func (s *session) ask(ctx context.Context, sql string) ([]string, error) {
 	return s.say(ctx, sql+"\nSELECT '"+s.mark+"';\n")
 }
 
-// say writes text, which must make the client print the marker on a separate
-// line, and returns the lines before the marker.
-func (s *session) say(ctx context.Context, text string) ([]string, error) {
+// send writes text to the client. If the client has exited, reading its output returns the reason.
+func (s *session) send(ctx context.Context, text string) error {
 	select {
 	case s.in.text <- text:
 	case <-s.done:
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
+// say writes text, which must make the client print the marker on a separate
+// line, and returns the lines before the marker.
+func (s *session) say(ctx context.Context, text string) ([]string, error) {
+	if err := s.send(ctx, text); err != nil {
+		return nil, err
 	}
 	var lines []string
 	for size := 0; ; {

@@ -184,7 +184,8 @@ func TestMariaDBNamesWhatItsBackupLacks(t *testing.T) {
 	c := StartContainer(t, "256m", "mariadbd")
 	sql := func(text string) string { return c.Must(text, "mariadb", "-BN", "shop") }
 	sql(`CREATE USER report@web, zoe@'%'; FLUSH PRIVILEGES;
-CREATE TABLE places (rough float, fixed float(10, 6), exact double); CREATE VIEW v AS SELECT * FROM places;
+CREATE TABLE places (rough float, fixed float(10, 6), exact double) WITH SYSTEM VERSIONING;
+ CREATE VIEW v AS SELECT * FROM places;
 CREATE TRIGGER shop.stamp BEFORE INSERT ON shop.places FOR EACH ROW SET NEW.exact = 151.20929;
 INSERT INTO places VALUES (151.20929, 151.20929, 0);`)
 	const values = "SELECT CAST(fixed AS double), exact FROM v; SHOW GRANTS FOR zoe@'%'"
