@@ -41,6 +41,8 @@ type Options struct {
 	// of a local proxy maps to LocalProxy.
 	Addresses func() map[string]string
 	Log       *slog.Logger
+	// Propose commits what a switch would lose. It may be nil.
+	Propose func(context.Context, ...state.Command) error
 }
 
 // Relay stands for the instances of other hosts in Options.Addresses.
@@ -184,7 +186,7 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 			w.checkCollations(ctx, m, d.Name, &checked)
 		}
 		if err == nil && s.paired {
-			lost.check(ctx, m)
+			w.inspect(ctx, m, s, &lost)
 		}
 		if ctx.Err() != nil {
 			return
@@ -200,17 +202,20 @@ func (w *Watcher) watch(ctx context.Context, id string, s server) {
 		if failures++; err == nil || d.Refuses() {
 			failures = 0
 		}
-		if w.pause(ctx, failures) != nil {
+		if w.pause(ctx, s, failures) != nil {
 			return
 		}
 	}
 }
 
 // pause waits until the next sample is due.
-func (w *Watcher) pause(ctx context.Context, failures int) error {
+func (w *Watcher) pause(ctx context.Context, s server, failures int) error {
 	for left := interval * time.Duration(max(1, min(failures, maxPauses))); left > 0; left -= surgeInterval {
-		if err := ctxtime.Sleep(ctx, surgeInterval); err != nil || (failures == 0 && w.hasScaledOut()) {
+		if err := ctxtime.Sleep(ctx, surgeInterval); err != nil {
 			return err
+		}
+		if failures == 0 && (w.hasScaledOut() || w.drainWaitsFor(s)) {
+			return nil
 		}
 	}
 	return nil

@@ -18,6 +18,8 @@ const (
 	standbyPatience = 30 * time.Second
 	// switchRetryDelay is the pause after a failed switch away from a draining host.
 	switchRetryDelay = 5 * time.Minute
+	// inspectionPatience is how long a drain waits for a current report on what a switch would lose.
+	inspectionPatience = 10 * time.Second
 	// slotDelay is the time in which a standby that has started gets the slots of the WAL chains.
 	slotDelay = 5 * time.Second
 )
@@ -65,6 +67,13 @@ func (r *round) leaveDrainingHost(s state.Service) {
 	from, _ := r.Cluster.Hosts.Get(p.Primary)
 	to, _ := r.Cluster.Hosts.Get(p.Standby.Host)
 	if !from.Draining || !s.Eligible(to) || r.Cluster.Working(s.Name) == 0 || r.Cluster.Rollout.Of(s.Name) {
+		return
+	}
+	if !p.Inspected.IsZero() && r.Cluster.AwaitsInspection(p) && !r.elapsed(from.DrainedAt, inspectionPatience) {
+		return
+	}
+	if loss := r.Cluster.SwitchLoss(s.Name); loss != "" {
+		r.pend(s.Name, "its primary stays on "+from.Name+", because a switch would lose "+loss)
 		return
 	}
 	if why := r.awaitsTurn(state.Operation{Kind: state.OperationSwitch, Service: s.Name}); why != "" {

@@ -65,6 +65,10 @@ type Pair struct {
 	Retry    time.Time `json:"retry,omitzero"`
 	// Limits are the limits for the standby's next instance. They require stateformat.Checkouts.
 	Limits ServerLimits `json:"limits,omitzero"`
+	// Unreplicated describes what only the primary has, such as unlogged tables. Inspected is when its
+	// host last reported that. They require stateformat.SafeDefaults.
+	Unreplicated string    `json:"unreplicated,omitempty"`
+	Inspected    time.Time `json:"inspected,omitzero"`
 }
 
 // PairOrigin is what a standby's host must know about the primary.

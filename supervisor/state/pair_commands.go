@@ -102,7 +102,8 @@ func (cmd PlaceStandby) apply(ch *change) error {
 type SwitchPrimary struct {
 	Service string `json:"service"`
 	By      string `json:"by"`
-	// Force promotes a standby that may lack acknowledged commits if the primary is down.
+	// Force promotes a standby that may lack acknowledged commits if the primary is down. It also
+	// accepts Cluster.SwitchLoss.
 	Force bool `json:"force,omitempty"`
 	// Cancel instead gives up a failed promotion, and returns to the old primary's data.
 	Cancel bool `json:"cancel,omitempty"`
@@ -137,6 +138,9 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 	case primary.Phase == Ready && !ch.OnLostHost(primary) && (primary.Unhealthy == "" || !cmd.Force):
 		if why := ch.switchObstacle(p); why != "" {
 			return refuse("%s", why)
+		}
+		if loss := ch.SwitchLoss(cmd.Service); loss != "" && !cmd.Force {
+			return refuse("a switch of %s would lose %s; to switch anyway, add --force", cmd.Service, loss)
 		}
 		p.Switch = Switch{ID: ch.index, Phase: SwitchPreparing, From: p.Primary, To: standby.Host, By: cmd.By, Since: ch.now}
 	case !p.CanFailOver(ch.Cluster) && !cmd.Force:
@@ -191,6 +195,8 @@ const (
 	StepReport PairStep = "report"
 	// StepLimits sets Limits. It requires stateformat.Checkouts.
 	StepLimits PairStep = "limits"
+	// StepInspected sets Unreplicated to Reason. It requires stateformat.SafeDefaults.
+	StepInspected PairStep = "inspected"
 	// StepJoin precedes making commits wait for the standby.
 	StepJoin PairStep = "join"
 	// StepSynced: Instance waits for the standby, which has all earlier commits.
@@ -259,6 +265,10 @@ func (cmd AdvancePair) apply(ch *change) error {
 	switch {
 	case cmd.Step == StepForget && !ch.Spec.Services[p.Service].HasStandby() && p.Standby.Host == "":
 		ch.Pairs = ch.Pairs.Delete(p.Service)
+	case cmd.Step == StepInspected:
+		p.Unreplicated = cmd.Reason
+		p.Inspected = ch.now
+		ch.Pairs = ch.Pairs.Put(p.Service, p)
 	case cmd.report(&p):
 		ch.Pairs = ch.Pairs.Put(p.Service, p)
 	case cmd.replicate(ch, &p), cmd.changePrimary(ch, &p):

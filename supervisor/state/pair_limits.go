@@ -95,6 +95,9 @@ func (ch *change) restartStandby(p *Pair, needed ServerLimits) {
 }
 
 func (cmd AdvancePair) format() int {
+	if cmd.Step == StepInspected {
+		return stateformat.SafeDefaults
+	}
 	if cmd.Fault != "" {
 		return stateformat.HostProofs
 	}

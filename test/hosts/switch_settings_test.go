@@ -9,7 +9,7 @@ import (
 	"github.com/supervisord/supervisord/internal/testenv"
 )
 
-// TestSwitchCarriesSettings checks what a switch retains, and that the commands name what it loses.
+// TestSwitchCarriesSettings checks what a switch retains, and that only an operator makes a switch that loses data.
 func TestSwitchCarriesSettings(t *testing.T) {
 	testenv.Full(t)
 	p := startPair(t)
@@ -23,10 +23,15 @@ func TestSwitchCarriesSettings(t *testing.T) {
 		}
 		return ""
 	}
-	p.poll("the warnings", func() string { return warns("databases") + warns("hosts maintain --dry-run") })
+	p.poll("the warnings", func() string { return warns("databases") })
 
 	p.awaitQuery(third, "db", "ALTER SYSTEM SET work_mem = '11MB'", "")
-	if why := warns("hosts drain --wait " + primary.Name); why != "" {
+	p.awaitQuery(third, "db", "INSERT INTO carts VALUES (1)", "")
+	if out := p.exec(third, "sh", "-c", "supervisord hosts drain --wait "+primary.Name+" 2>&1"); !strings.Contains(out, "unlogged tables") {
+		t.Errorf("the drain does not name what stays:\n%s", out)
+	}
+	p.awaitQuery(third, "db", "SELECT count(*) FROM carts", "1")
+	if why := warns("data switch --force db"); why != "" {
 		t.Error(why)
 	}
 	p.awaitQuery(third, "db", "SELECT count(*), current_setting('work_mem') FROM carts", "0|11MB")

@@ -51,6 +51,7 @@ func (n *Node) assembleDatabases(p Parts) func() []exchange.Database {
 	o := *p.Databases
 	o.Host, o.Cluster, o.Log = p.Self.Name, n.Cluster, p.Logger.With("part", "databases")
 	o.Addresses = func() map[string]string { return addressesOf(n.Agent.Containers(), n.Network) }
+	o.Propose = n.Cluster.Propose
 	n.databases = databases.NewWatcher(o)
 	n.Loops.Databases = n.databases.Run
 	return func() []exchange.Database {

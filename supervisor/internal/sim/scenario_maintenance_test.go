@@ -201,7 +201,7 @@ func (m *maintenanceModel) committed(before, after state.Cluster, cmd state.Comm
 	}
 	for p := range after.Pairs.Values() {
 		h, _ := after.Hosts.Get(round.Host())
-		movable := h.Draining && p.Primary == h.Name && p.Standby.Streaming && after.Working(p.Service) > 0
+		movable := h.Draining && p.Primary == h.Name && p.Standby.Streaming && after.Working(p.Service) > 0 && p.Unreplicated == ""
 		if movable || (p.Switch.Phase != "" && p.Switch.From == h.Name) {
 			m.w.fail("one-host-out", "%s reboots with the primary of %s", h.Name, p.Service)
 		}
@@ -285,6 +285,7 @@ func TestSimMaintenance(t *testing.T) {
 	})
 	slowServer := pair.with(composeKeys{"services.db.environment.STOPS_IN": "25s", "services.db.stop_grace_period": "1m"})
 	round, slow := step{action: "maintain"}, step{action: "maintain", lasts: 4 * time.Minute}
+	unlogged := step{action: "create-unlogged", service: "db"}
 	var reboots, drains, elections []step
 	for n := range 3 {
 		reboots = append(reboots, step{action: "planned-reboot", host: n, lasts: 3 * time.Minute})
@@ -312,6 +313,15 @@ func TestSimMaintenance(t *testing.T) {
 		"a year":         {inTurn(3, monthly, year...), map[state.EventKind]int{finished: 12, state.EventPrimarySwitched: 12}, nil},
 		"elections":      {inTurn(3, pair, append([]step{round}, elections...)...), map[state.EventKind]int{finished: 1}, nil},
 		"operator drain": {inTurn(3, db, step{action: "drain", host: 2}, round), map[state.EventKind]int{finished: 1, state.EventHostResumed: 2}, nil},
+		"unlogged tables": {
+			inTurn(3, pair, unlogged, round, slow, reboots[0], reboots[1], reboots[2]),
+			map[state.EventKind]int{finished: 2, state.EventPrimarySwitched: 0, state.EventStandbyDropped: 0}, nil,
+		},
+		"unlogged tables on a late host": {
+			inTurn(3, pair, unlogged, step{action: "planned-reboot", lasts: 15 * time.Minute}),
+			map[state.EventKind]int{state.EventFailover: 1},
+			[]problems.Key{problems.DatabaseDown, problems.HostLost, problems.ServiceDown, problems.StandbyNotReady},
+		},
 		"drained primary": {
 			inTurn(3, pair, step{action: "drain"}, round),
 			map[state.EventKind]int{finished: 1, state.EventStandbyDropped: 1, state.EventHostResumed: 2}, nil,

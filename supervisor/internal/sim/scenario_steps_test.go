@@ -51,6 +51,10 @@ func (w *world) operatorActions() map[string]func(step) {
 		"stop": func(st step) {
 			w.commandFor(st.lasts, state.StopService{Service: st.service, By: operator}, state.StartService{Service: st.service, By: operator})
 		},
+		"create-unlogged": func(st step) {
+			p, _ := w.state().Pairs.Get(st.service)
+			w.command(state.AdvancePair{Service: st.service, Version: p.Version, Step: state.StepInspected, Reason: "its unlogged tables"})
+		},
 		"scale": func(st step) {
 			w.commandFor(st.lasts, state.Hold{Service: st.service, Count: &st.n}, state.Hold{Service: st.service})
 		},

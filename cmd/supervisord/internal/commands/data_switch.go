@@ -27,7 +27,8 @@ that the standby has all its data, and promotes the standby. Open connections ar
 closed, and new connections wait. The old primary becomes the standby.
 
 If the primary is down, switch promotes a synchronous standby. Any other standby
-may lack the last commits, and is promoted only with --force.
+may lack the last commits, and is promoted only with --force. So is the standby of
+a primary with unlogged tables or your own replication slots, which a switch loses.
 
 If a promotion fails because the standby's data is missing or damaged, or because
 the standby cannot be queried, --cancel returns the service to the old primary's
@@ -36,7 +37,7 @@ data, and waits until the database serves.`,
 		Args:              cli.Want("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
-	c.Flags().BoolVar(&order.Force, "force", false, "if the primary is down or unhealthy, promote the standby even if commits may be lost")
+	c.Flags().BoolVar(&order.Force, "force", false, "switch even if that loses unlogged tables, replication slots, or commits of a primary that is down or unhealthy")
 	c.Flags().BoolVar(&order.Cancel, "cancel", false, "give up a failed promotion, and use the old primary's data again")
 	cli.RegisterTimeout(c, &timeout, 10*time.Minute)
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (api.Standby, error) {

@@ -18,7 +18,21 @@ func drainWarnings(ctx context.Context, client *api.Client, hosts []string) stri
 	if err != nil {
 		return uncheckedSwitch(err)
 	}
-	return switchWarnings(ctx, client, func(s api.Standby) bool { return len(hosts) == 0 || slices.Contains(hosts, s.Primary) })
+	all, err := api.Data{Client: client}.Databases(ctx)
+	if err != nil {
+		return uncheckedSwitch(err)
+	}
+	all.Standbys = slices.DeleteFunc(all.Standbys, func(s api.Standby) bool { return len(hosts) > 0 && !slices.Contains(hosts, s.Primary) })
+	for n, d := range all.Databases {
+		// A drain leaves a primary with any other loss in place.
+		all.Databases[n].SwitchLosses = nil
+		for _, loss := range d.SwitchLosses {
+			if loss.Kind == "pending_setting" {
+				all.Databases[n].SwitchLosses = append(all.Databases[n].SwitchLosses, loss)
+			}
+		}
+	}
+	return describeLosses(all)
 }
 
 // switchWarnings returns what the selected switches would lose. Call it before they start, while the primaries still run.

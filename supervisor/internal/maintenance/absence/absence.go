@@ -67,6 +67,8 @@ func Binds(c state.Cluster, s state.Service, host string) string {
 	}
 	pair, _ := c.Pairs.Get(s.Name)
 	switch home := c.HostFor(s); {
+	case home == host && pair.Standby.Host != "" && c.SwitchLoss(s.Name) != "":
+		return "a switch would lose " + c.SwitchLoss(s.Name)
 	case c.InPool(host), home != "" && home != host, s.HasStandby() && pair.Standby.Host != "":
 		return ""
 	case len(hosts) == 1:

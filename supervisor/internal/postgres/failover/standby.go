@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -112,9 +113,16 @@ func (t turn) build() Action {
 
 // failOver takes over from a primary that neither the leader nor the standby hears. The lease
 // makes a working primary write WAL every few seconds, even if its daemon is down.
+//
+// It waits for the end of a planned reboot if the standby lacks something that the primary has.
 func (t turn) failOver() Action {
 	home, _ := t.Cluster.Hosts.Get(t.pair.Primary)
 	available := t.up && t.instance.Phase == state.Ready && t.pair.Switch.Phase == ""
+	overdue := t.heldFor("lost", home.IsLost(), absence.RebootLimit)
+	returns := !overdue && absence.MayBeDown(t.Cluster, home, t.Cluster.Time)
+	if returns && t.Cluster.SwitchLoss(t.Service) != "" {
+		return Action{}
+	}
 	if !available || !home.IsLost() || !t.silent() || !t.pair.CanFailOver(t.Cluster) {
 		return Action{}
 	}
