@@ -269,11 +269,19 @@ func PasswordWarnings(old, now Spec) (warnings []string) {
 				changed = contentAt(before.Container, earlier) != contentAt(s.Container, is[variable])
 			}
 			if had && changed && initialPassword.MatchString(variable) {
-				warnings = append(warnings, fmt.Sprintf("%s: %s changes, but the database keeps its current password; change it in the database too", name, what))
+				warnings = append(warnings, fmt.Sprintf("%s: %s changes, but the database keeps its current password unless you have changed it there too", name, what))
 			}
 		}
 	}
 	return warnings
+}
+
+// ChangesBackupLogin reports whether a service's backups may fail until its instance is replaced. An operator
+// changes the password in the server first, and the running container still has the previous one.
+func ChangesBackupLogin(old, next Spec, service string) bool {
+	b := next.BackupOf(service)
+	usesPassword := b != nil && slices.Contains([]string{"mysql", "mariadb", EngineCommand}, b.Engine)
+	return usesPassword && old.Services[service].Hash != next.Services[service].Hash && ChangesLogin(old, next, service)
 }
 
 // contentAt identifies the content of a container's file, or returns "" if the spec does

@@ -1,7 +1,7 @@
 // Package dbversion finds the changes of a spec that would start a database server on data
 // that it cannot open, such as PostgreSQL 17 on the files of PostgreSQL 16, or that it would
 // damage, such as PostgreSQL on Debian on the files of PostgreSQL on Alpine. It also finds the
-// changes of settings that would start Redis without its keys.
+// changes of settings that would start Redis without its keys, and the passwords that a server would ignore.
 package dbversion
 
 import (
@@ -20,11 +20,16 @@ type Error struct {
 	from, to Server
 	storage  state.Mount
 	reason   string
-	// step is set for a change of persistence, and describes how to prepare the data for it.
+	// step is set for a change of persistence or of a password, and describes how to prepare the data for it.
 	step string
+	// variable is the source of the password that changes.
+	variable string
 }
 
 func (e *Error) Error() string {
+	if e.variable != "" {
+		return fmt.Sprintf("the image of %s reads %s only on empty storage, and %s", e.service, e.variable, e.reason)
+	}
 	if e.step != "" {
 		return fmt.Sprintf("%s would lose the keys in %s, because %s", e.service, e.storage.Place(), e.reason)
 	}
@@ -36,6 +41,9 @@ func (e *Error) Service() string { return e.service }
 
 // Hint describes how to make the change safely.
 func (e *Error) Hint() string {
+	if e.variable != "" {
+		return e.step + " and then try again, or skip the check with --no-version-check"
+	}
 	if e.step != "" {
 		return e.step + "; then deploy or roll back with --no-version-check"
 	}

@@ -24,13 +24,20 @@ func checkPersistence(c state.Cluster, next state.Spec) error {
 			if reason, step := lossIn(c, next, s, m); reason != "" {
 				return &Error{service: name, storage: m, reason: reason, step: step}
 			}
+			// An automatic rollback wants the keys from before the release.
+			if loadsOldAppendFile(c, next, s, m) && !undoesRelease(c, s) {
+				return &Error{
+					service: name, storage: m, reason: "it would load the append-only file of an earlier revision, which brings old keys back",
+					step: "stop the service and delete its append-only files",
+				}
+			}
 		}
 	}
 	return nil
 }
 
 // Warnings names each Redis or Valkey server of next that would load an append-only file from before its time
-// as a cache. The operator may have deleted that file, so the change is not rejected.
+// as a cache. Check rejects that change, so the warning is for an operator who skips the check.
 func Warnings(c state.Cluster, next state.Spec) (warnings []string) {
 	next = c.WithStorage(next)
 	for _, name := range slices.Sorted(maps.Keys(next.Services)) {

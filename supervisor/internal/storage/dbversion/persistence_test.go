@@ -141,11 +141,11 @@ func TestRollbackAcrossAChangeOfPersistence(t *testing.T) {
 	}
 }
 
-func TestOldAppendOnlyFileGetsAWarning(t *testing.T) {
+func TestOldAppendOnlyFileIsRejected(t *testing.T) {
 	const appends, nothing = "--appendonly,yes", "--save,"
 	for name, tc := range map[string]struct {
 		first, active, next string
-		warns               bool
+		rejected            bool
 	}{
 		"back from a cache":    {appends, nothing, appends, true},
 		"the first such file":  {nothing, nothing, appends, false},
@@ -158,8 +158,8 @@ func TestOldAppendOnlyFileGetsAWarning(t *testing.T) {
 		c.Spec = redisWith(tc.active)
 		record := state.Storage{Service: "cache", Type: "volume", Source: "cache", Target: "/data", Served: true}
 		c.Storage = c.Storage.Put(record.Key(), record)
-		if got := Warnings(c, redisWith(tc.next)); (len(got) > 0) != tc.warns {
-			t.Errorf("%s: the warnings are %q", name, got)
+		if err := checkPersistence(c, redisWith(tc.next)); (err != nil) != tc.rejected {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
