@@ -162,7 +162,7 @@ func (v view) backupStatus(name string) *BackupStatus {
 		return out
 	}
 	out.Engine = b.Engine
-	out.Scheduled = b.Schedule != ""
+	out.Scheduled = v.BackupScheduleOf(name) != ""
 	out.Verified = b.Verify != ""
 	if p, ok := v.symptoms().Backup(name); ok {
 		out.Problem = v.about(name, p.Summary)

@@ -16,18 +16,21 @@ import (
 
 const wantBackupEngine = "postgres, mysql, mariadb, redis, files, restic or command"
 
+// defaultTarget is writable under the systemd unit.
+const defaultTarget = "/var/backups/supervisord"
+
 // readBackup reads x-backup of a service:
 //
 //	engine: postgres            # guessed from the image
 //	database: shop              # only this one; all of the server by default
-//	schedule: "0 3 * * *"
+//	schedule: "0 3 * * *"       # the default; or never
 //	timezone: Europe/Berlin     # UTC by default
 //	keep: {last: 3, daily: 7, weekly: 4, monthly: 6}
 //	to: [/var/backups/supervisord, "s3://bucket/prefix"]
 //	encrypt_to: [age1…]
 //	verify: weekly              # the default; or daily, monthly, never, or a cron line
 //	max_drop: 50%
-//	before_deploy: true
+//	before_deploy: true         # by default, only before migrations
 //	low_priority: true
 func readBackup(r *report, p place, v *value, image string) *state.Backup {
 	before := len(r.errs)
@@ -79,12 +82,15 @@ func readMaxDrop(r *report, p place, v *value) float64 {
 }
 
 // readBackupSchedules reads the backup and restore test schedules, which depend on the
-// other keys, and checks that a target is set.
+// other keys, and applies the defaults.
 func readBackupSchedules(r *report, p place, v *value, b *state.Backup) {
 	if v.get("to") == nil {
-		r.path(p.child("to"), "missing", "a list of directories and s3:// URLs")
+		b.To = []string{defaultTarget}
 	}
-	if s := v.get("schedule"); s != nil {
+	b.NotBeforeDeploy = v.get("before_deploy") != nil && !b.BeforeDeploy
+	if s := v.get("schedule"); s != nil && s.text == "never" {
+		b.Unscheduled = true
+	} else if s != nil {
 		b.Schedule = readSchedule(r, p.child("schedule"), s, b.Timezone)
 	}
 	if s := v.get("verify"); s != nil {
@@ -327,32 +333,29 @@ func (b *builder) hasS3Credentials() bool {
 	return s3.get("credentials_file") != nil || s3.get("instance_role_endpoint") != nil
 }
 
-// checkBackup reports warnings about a valid backup configuration.
+// checkBackup rejects a configuration whose backups or restore tests are bound to fail, and reports warnings.
 func (b *builder) checkBackup(p place, s *state.Backup) {
 	if s == nil {
 		return
-	}
-	if s.Schedule == "" && !s.BeforeDeploy && s.Continuous == nil {
-		b.warn(p, "has no schedule, so backups are only taken manually")
 	}
 	for _, target := range s.To {
 		if strings.HasPrefix(target, "s3://") && len(s.EncryptTo) == 0 {
 			b.warn(p, "backups in "+target+" are not encrypted; set encrypt_to to an age public key")
 		}
 		if strings.HasPrefix(target, "s3://") && b.side.Name != "" && !b.hasS3Credentials() {
-			b.warn(p, "backups to "+target+" will fail: a side project needs its own x-supervisor.backup.s3.credentials_file")
+			b.path(p.child("to"), "a side project has no credentials for "+target, "its own x-supervisor.backup.s3.credentials_file")
 		}
 		if filepath.IsAbs(target) && b.files.cannotWrite != nil {
 			if err := b.files.cannotWrite(target); err != nil {
-				b.warn(p.child("to"), "backups cannot be written to "+target+": "+err.Error())
+				b.path(p.child("to"), "backups cannot be written to "+target+": "+err.Error(), "a directory such as "+defaultTarget)
 			}
 		}
 	}
-	if (s.Schedule != "" || s.Continuous != nil) && s.Verify == "" {
+	if (!s.Unscheduled || s.Continuous != nil) && s.Verify == "" {
 		b.warn(p, "restore tests are off, so the backups are not verified; tests need verify other than never, age_identity_file if encrypted, and verify_image if external")
 	}
 	if s.Verify != "" && len(s.EncryptTo) > 0 && !b.hasAgeIdentity() {
-		b.warn(p, "the backups are encrypted, so restore tests need x-supervisor.backup.age_identity_file")
+		b.path(p.child("verify"), "restore tests cannot read encrypted backups", "x-supervisor.backup.age_identity_file, or verify: never")
 	}
 	if sched, err := backup.ParseSchedule(s.Schedule, s.Timezone); err == nil {
 		first := sched.Next(time.Unix(0, 0))

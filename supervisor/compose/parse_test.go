@@ -265,17 +265,10 @@ func TestBackupsThatCannotBeWritten(t *testing.T) {
 		}
 		return nil
 	}}
-	p, err := Parse(t.Context(), "/srv/"+name, []byte(text), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for _, w := range p.Warnings {
-		got = append(got, w.String())
-	}
-	want := []string{"/srv/" + name + ":7:7: services.db.x-backup.to: backups cannot be written to /mnt/a: it is read-only"}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("warnings (-want +got):\n%s", diff)
+	_, err := Parse(t.Context(), "/srv/"+name, []byte(text), opts)
+	const want = ":7:7: services.db.x-backup.to: backups cannot be written to /mnt/a: it is read-only"
+	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "/var/backups/b") {
+		t.Errorf("got the error %v, want %q", err, want)
 	}
 }
 

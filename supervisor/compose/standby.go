@@ -16,14 +16,6 @@ func (b *builder) checkStandbys(spec state.Spec) {
 		p := place{"services", name, "x-database", "standby"}
 		if problem, want := standbyObstacle(spec, s, b.serviceNames()); problem != "" {
 			b.path(p, problem, want)
-			continue
-		}
-		// Nested directories get only a warning, because released versions accept them.
-		for _, other := range spec.StorageGroupOf(name) {
-			if other != name && spec.ShareStorage(s, spec.Services[other]) {
-				b.warn(p, "service "+quote(other)+" mounts a directory around or inside the database's storage, "+
-					"and will not follow a change of the primary; give the database a separate directory")
-			}
 		}
 	}
 }
@@ -62,6 +54,10 @@ func standbyObstacle(spec state.Spec, s state.Service, services []string) (probl
 		})
 		if at >= 0 && name != s.Name {
 			return "service " + quote(name) + " also mounts " + data[at].Place() + ", and would not follow a change of the primary", "storage that only the database mounts"
+		}
+		if name != s.Name && spec.ShareStorage(s, other) {
+			return "service " + quote(name) + " mounts a directory around or inside the database's storage, and would not follow a change of the primary",
+				"a separate volume or directory for the database"
 		}
 	}
 	return "", ""

@@ -22,7 +22,9 @@ func scheduleBackups(d *draft) {
 	}
 	endStrandedTasks(d)
 	for _, name := range d.Cluster.Spec.BackedUp() {
-		backupSchedule{d, name, *d.Cluster.Spec.BackupOf(name)}.run()
+		policy := *d.Cluster.Spec.BackupOf(name)
+		policy.Schedule = d.Cluster.BackupScheduleOf(name)
+		backupSchedule{d, name, policy}.run()
 	}
 }
 
@@ -100,6 +102,9 @@ func (s backupSchedule) run() {
 func releaseNeedsTask(c state.Cluster, service string) bool {
 	ofService := func(r state.Restore) bool { return r.Service == service }
 	if p, loading := c.LoadingRollback(); loading && slices.ContainsFunc(p.Loads, ofService) {
+		return true
+	}
+	if c.OwedBackup(service) != 0 {
 		return true
 	}
 	ro := c.Rollout
@@ -207,13 +212,13 @@ func externalHost(c state.Cluster, only string) string {
 func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 	at, then, isDue := due(s.policy.Schedule, s.policy.Timezone, line.Next, s.Now)
 	retry := line.Backup.Count > 0 && !s.Now.Before(line.Backup.Retry)
-	wanted := line.Wanted != "" && line.Backup.Count == 0
+	wanted := (line.Wanted != "" || line.Owed != 0) && line.Backup.Count == 0
 	if !isDue && !retry && !wanted {
 		s.wakeFor(line.Next, line.Backup)
 		return false
 	}
 	host := ServingHost(s.Cluster, s.name)
-	if host == "" {
+	if host == "" || (line.Owed != 0 && awaitsNewLogin(s.Cluster, s.name)) {
 		// The backup starts once a host is available.
 		s.pend(s.name, "a backup is due and is waiting for "+backupAwaits(s.Cluster, s.name))
 		return false
@@ -222,8 +227,11 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 		s.pend(s.name, "a backup is due and is "+waiting)
 		return false
 	}
-	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.name, Host: host, By: "schedule"}
+	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.name, Host: host, By: "schedule", Before: line.Owed}
 	why := cmp.Or(line.Wanted, "another attempt")
+	if line.Owed != 0 {
+		why = "before the release"
+	}
 	if isDue {
 		cmd.Due = at
 		cmd.Next = then

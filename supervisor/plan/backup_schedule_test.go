@@ -163,7 +163,7 @@ func TestChangedBackupScheduleIsRearmed(t *testing.T) {
 	if line := w.line(); !line.Next.Equal(epoch.Add(6*time.Hour)) || line.VerifyNext.IsZero() {
 		t.Errorf("line %+v", line)
 	}
-	w.spec(database(func(b *state.Backup) { b.Schedule = ""; b.BeforeDeploy = true }))
+	w.spec(database(func(b *state.Backup) { b.Schedule = ""; b.Unscheduled = true }))
 	w.wants(w.round(), arm)
 	w.now = w.now.AddDate(1, 0, 0)
 	w.wants(w.round())

@@ -14,7 +14,8 @@ import (
 // outdated instances are replaced start-first.
 func (r *round) grow(s state.Service, desired int) {
 	if r.count(s).active == 0 && desired > 0 {
-		why := cmp.Or(adoptionUndecided(r.Cluster, s), awaitsStart(r.Cluster, s), r.awaitsWakeOrder(s), awaitsRestoredStorage(r.Cluster, s))
+		why := cmp.Or(adoptionUndecided(r.Cluster, s), awaitsStart(r.Cluster, s), r.awaitsWakeOrder(s), awaitsRestoredStorage(r.Cluster, s),
+			awaitsOwedBackup(r.Cluster, s))
 		if why != "" {
 			r.Pending[s.Name] = why
 			return

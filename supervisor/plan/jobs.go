@@ -185,7 +185,7 @@ func (r *round) jobNotYet(s state.Service) string {
 	}
 	checks := []func(state.Service) string{
 		r.backoff, onState(swapped), onState(adoptionUndecided), onState(jobOfCompose), r.jobBeforeReplaced, onState(awaitsStart),
-		r.awaitsAdoptedDependencies, r.jobAwaitsTurn, r.awaitsWake, r.awaitsRecoveredData,
+		r.awaitsAdoptedDependencies, r.jobAwaitsTurn, r.awaitsWake, r.awaitsRecoveredData, onState(awaitsOwedBackup),
 	}
 	for _, check := range checks {
 		if why := check(s); why != "" {

@@ -315,7 +315,7 @@ func TestScheduledJobTimesOut(t *testing.T) {
 func TestMigrationWaitsForBackup(t *testing.T) {
 	w := backedUp(t, nil)
 	w.must(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a", By: "root"})
-	w.release(database(nil), migration("v1", 1))
+	w.release(unguarded(), migration("v1", 1))
 	const waiting = "pending migrate: waiting for the backup of db to finish"
 	w.wants(w.round(), "state.Note", waiting)
 	w.wants(w.round(), waiting)
@@ -327,7 +327,7 @@ func TestMigrationWaitsForBackup(t *testing.T) {
 }
 
 func TestMigrationDoesNotWaitForUnrelatedBackup(t *testing.T) {
-	own, job := database(nil), migration("v1", 1)
+	own, job := unguarded(), migration("v1", 1)
 	own.Name, job.DependsOn = "orders", []state.Dependency{{Service: "orders"}}
 	w := newWorld(t, database(nil), own)
 	w.converge()
@@ -339,7 +339,7 @@ func TestMigrationDoesNotWaitForUnrelatedBackup(t *testing.T) {
 func TestScheduledBackupWaitsForMigrationUpToAnHour(t *testing.T) {
 	w := backedUp(t, nil)
 	w.at("2026-01-03 02:59")
-	w.release(database(nil), migration("v1", 1))
+	w.release(unguarded(), migration("v1", 1))
 	w.round()
 	w.at("2026-01-03 03:58")
 	w.wants(w.round(), "pending db: a backup is due and is waiting for migrate-1 to finish, because it uses db")
@@ -354,7 +354,7 @@ func TestScheduledBackupWaitsForFormerMigration(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := backedUp(t, nil)
 			w.at("2026-01-03 02:59")
-			w.release(database(nil), migration("v1", 1))
+			w.release(unguarded(), migration("v1", 1))
 			w.round()
 			w.launch("migrate")
 			w.release(next...)

@@ -16,19 +16,20 @@ const deployDelay = time.Hour
 
 // RollbackBackups returns the backups that hold the data of a revision, in the order in which
 // to restore them. They were taken for the release that replaced it. If a service with
-// x-backup.before_deploy has no such backup, the error is a *Refusal: any later backup may
+// x-backup.before_deploy, or one that the release has migrated, has no such backup, the error is a *Refusal: any later backup may
 // contain that release's migrations.
 func RollbackBackups(c state.Cluster, target state.Release) (data []state.BackupRecord, err error) {
 	if refusal := refuseIncomplete(target); refusal != nil {
 		return nil, refusal
 	}
 	found, last := backupsOfRevision(c, target)
+	replacing, _ := c.Releases.Get(state.ReleaseKey(last))
 	var missing, ids []string
 	for _, service := range target.Spec.BackedUp() {
 		if b, ok := found[service]; ok {
 			data = append(data, b)
 			ids = append(ids, b.ID)
-		} else if target.Spec.BackupOf(service).BeforeDeploy {
+		} else if target.Spec.BackupOf(service).BeforeDeploy || (replacing.Back == 0 && replacing.Spec.BacksUpBeforeMigration(service)) {
 			missing = append(missing, service)
 		}
 	}

@@ -15,7 +15,9 @@ import (
 
 // shopAt returns a database that is backed up before each deploy, a migration and an application.
 func shopAt(version string) []state.Service {
-	db := database(func(b *state.Backup) { b.Schedule, b.BeforeDeploy, b.Keep = "", true, backup.Retention{Last: 1} })
+	db := database(func(b *state.Backup) {
+		b.Schedule, b.Unscheduled, b.BeforeDeploy, b.Keep = "", true, true, backup.Retention{Last: 1}
+	})
 	return []state.Service{db, migration(version, 1), app(version)}
 }
 
@@ -276,7 +278,12 @@ func TestRollbackWarnsOfLostProtection(t *testing.T) {
 	bare[0].Backup = nil
 	w := migrated(t, bare...)
 	good := w.Spec.Revision
-	w.migrate(shopAt("v2")...)
+	w.release(shopAt("v2")...)
+	w.round()
+	w.finish("")
+	w.gone()
+	w.round()
+	w.launch("migrate")
 	p, err := plan.ChooseRollback(w.Cluster, good, false, w.now)
 	if err != nil || !strings.Contains(strings.Join(p.Warnings, ""), "db: x-backup") {
 		t.Errorf("the warnings are %q (%v)", p.Warnings, err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -176,7 +177,6 @@ func backUpBeforeRelease(d *draft) {
 		return
 	}
 	release, _ := d.Cluster.Releases.Get(state.ReleaseKey(ro.Revision))
-	previous, _ := d.Cluster.Releases.Get(state.ReleaseKey(ro.Revision - 1))
 	for _, name := range ro.Backups {
 		task, busy := d.Cluster.Tasks.Get(name)
 		if busy && task.IsScheduledRestoreTest() {
@@ -184,12 +184,22 @@ func backUpBeforeRelease(d *draft) {
 		}
 		scale, isService := d.Cluster.Scales.Get(name)
 		host := ServingHost(d.Cluster, name)
-		skip := state.SkipReleaseBackup{Revision: ro.Revision, Service: name}
+		if host == "" && scale.Asleep {
+			// The task wakes the service and waits for it.
+			host = DataHost(d.Cluster, name)
+		}
+		skip := state.SkipReleaseBackup{Revision: ro.Revision, Service: name, Later: canPostponeBackup(d.Cluster, name)}
+		repairs := slices.ContainsFunc(append(dependencies(d.Cluster.Spec, name), name), ro.Of)
+		// Only before_deploy promises a backup from before the database's own update.
+		impatient := skip.Later && !d.Cluster.Spec.BackupOf(name).BeforeDeploy
 		switch waiting := d.backupAwaitsTurn(name, host); {
 		case busy:
-		case gainsStorage(previous.Spec, d.Cluster.Spec, name):
-			// The backup would read storage that no instance has created yet.
+		case hasOnlyNewStorage(d.Cluster, name):
 			skip.Why = "the release changes its storage"
+			skip.Later = false
+			d.do(skip, skip.Why)
+		case skip.Later && awaitsNewLogin(d.Cluster, name):
+			skip.Why = "the release changes its password"
 			d.do(skip, skip.Why)
 		case waiting != "":
 			d.pend(name, "the backup before the release is "+waiting)
@@ -199,7 +209,7 @@ func backUpBeforeRelease(d *draft) {
 		case isService && scale.Wanted() == 0:
 			skip.Why = "it is stopped"
 			d.do(skip, skip.Why)
-		case slices.ContainsFunc(append(dependencies(d.Cluster.Spec, name), name), ro.Of) && !d.Now.Before(ro.Began.Add(backupPatience)):
+		case impatient || (repairs && !d.Now.Before(ro.Began.Add(backupPatience))):
 			skip.Why = "it is down, and the release may be its repair"
 			d.do(skip, skip.Why)
 		default:
@@ -208,9 +218,20 @@ func backUpBeforeRelease(d *draft) {
 	}
 }
 
-// gainsStorage reports whether a backup of a service under next covers a volume or directory
-// that the service did not mount before.
-func gainsStorage(previous, next state.Spec, service string) bool {
-	mounted := previous.Services[service].Container.Mounts
-	return slices.ContainsFunc(next.BackedUpStorage(service), func(m state.Mount) bool { return !m.Within(mounted) })
+// canPostponeBackup reports whether a service can start first, and then have its backup before anything
+// changes its data. Files that cannot be read now are missing, or have yet to be created.
+func canPostponeBackup(c state.Cluster, service string) bool {
+	b := c.Spec.BackupOf(service)
+	required := b.BeforeDeploy || c.Spec.BacksUpBeforeMigration(service)
+	unplaced := b.OfFiles() && c.HomeOf(c.Spec.Services[service]) == ""
+	return required && !unplaced && c.Supports(stateformat.SafeDefaults)
+}
+
+// hasOnlyNewStorage reports whether the backup before the release would read nothing but storage that
+// no instance has created yet.
+func hasOnlyNewStorage(c state.Cluster, service string) bool {
+	places := c.Spec.BackedUpStorage(service)
+	existing := c.StorageBefore(service, c.Rollout.Revision, places)
+	// Older hosts would read the new storage too.
+	return len(existing) < len(places) && (len(existing) == 0 || !c.Supports(stateformat.SafeDefaults))
 }

@@ -384,7 +384,7 @@ func TestEditRepairsDatabaseThatCannotBeBackedUp(t *testing.T) {
 	w.wantRunning("db", "d1:1")
 	w.crash("db")
 	w.now = w.now.Add(time.Minute)
-	w.wants(w.round(), "state.SkipReleaseBackup", "place db-1 d2 on a")
+	w.wants(w.round(), "state.SkipReleaseBackup", "place db-1 d2 on a", "pending db: a backup is due and is waiting for a ready instance")
 }
 
 func TestStalledReleaseContinuesWithoutOperator(t *testing.T) {

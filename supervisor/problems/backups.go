@@ -201,7 +201,7 @@ func (v View) backupFailure(name string) (Problem, bool) {
 		p.Key = PruneFailed
 		p.Since = line.Prune.Last
 		p.Summary = fmt.Sprintf("old backups of %s cannot be removed: %s", name, line.Prune.Reason)
-	case b.Schedule != "" && !busy && !scale.Stopped() && !line.Next.IsZero() && v.Now.Sub(line.Next) > backupLateness:
+	case v.Cluster.BackupScheduleOf(name) != "" && !busy && !scale.Stopped() && !line.Next.IsZero() && v.Now.Sub(line.Next) > backupLateness:
 		p.Key, p.Since, p.Summary = BackupOverdue, line.Next, fmt.Sprintf("a backup of %s has been overdue since %s", name, line.Next.UTC().Format(time.RFC3339))
 	case last.Unrestorable != "" && restorable:
 		// External databases are often backed up with a read-only account on purpose.

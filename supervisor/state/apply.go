@@ -224,8 +224,9 @@ func (cmd SetSpec) apply(ch *change) error {
 		}
 	}
 	if cmd.By != "" && !cmd.BackedUp {
-		ch.awaitBackups(old)
+		ch.awaitBackups(old, cmd.Backups)
 	} else if cmd.Backups != nil {
+		ch.waiveOwedBackups(true)
 		ch.recordBackups(old.Revision, cmd.Backups)
 	}
 	changed := difference(old, ch.Spec)

@@ -22,8 +22,8 @@ type Backup struct {
 	Database string `json:"database,omitempty"`
 	// Storage configures the engines for which SwapsStorage is true.
 	Storage StorageBackup `json:"storage,omitzero"`
-	// Schedule and Verify use the syntax of backup.ParseSchedule; empty means
-	// never. Timezone applies to both, and to the days in Keep.
+	// Schedule and Verify use the syntax of backup.ParseSchedule. An empty Verify means never; for an
+	// empty Schedule, see Cluster.BackupScheduleOf. Timezone applies to both, and to the days in Keep.
 	Schedule string           `json:"schedule,omitempty"`
 	Verify   string           `json:"verify,omitempty"`
 	Timezone string           `json:"timezone,omitempty"`
@@ -35,6 +35,10 @@ type Backup struct {
 	EncryptTo []string `json:"encrypt_to,omitempty"`
 	// BeforeDeploy takes a backup before a new revision is applied.
 	BeforeDeploy bool `json:"before_deploy,omitempty"`
+	// Unscheduled turns off the daily backup, and NotBeforeDeploy the backup before migrations. They
+	// require stateformat.SafeDefaults.
+	Unscheduled     bool `json:"unscheduled,omitempty"`
+	NotBeforeDeploy bool `json:"not_before_deploy,omitempty"`
 	// LowPriority runs the backup at a lower priority than everything else on
 	// the host.
 	LowPriority bool `json:"low_priority,omitempty"`
@@ -114,6 +118,9 @@ type BackupRecord struct {
 	// the revision that the backup was taken ahead of, if any.
 	By     string `json:"by"`
 	Before uint64 `json:"before,omitempty"`
+	// ByDefault is set if neither an operator nor a key has requested the backup, so it expires even
+	// without x-backup.keep. It requires stateformat.SafeDefaults.
+	ByDefault bool `json:"by_default,omitempty"`
 	// Data is nil if the backup's revision and migrations are unknown. It requires stateformat.Avoidance.
 	Data *BackupData `json:"data,omitempty"`
 	// Verified is when the backup last passed a restore test, or zero, and
@@ -161,6 +168,8 @@ type BackupLine struct {
 	VerifyNext time.Time `json:"verify_next,omitzero"`
 	// Wanted is the reason why a backup is due outside the schedule. It requires stateformat.DataFacts.
 	Wanted string `json:"wanted,omitempty"`
+	// Owed is the result of Cluster.OwedBackup. It requires stateformat.SafeDefaults.
+	Owed uint64 `json:"owed,omitempty"`
 	// Backup, Drill and Prune are the failure streaks of backups, restore tests
 	// and prunes.
 	Backup Streak `json:"backup,omitzero"`
@@ -260,7 +269,7 @@ func (cmd ArmBackup) apply(ch *change) error {
 	if b == nil {
 		return refuse("%s has no x-backup", cmd.Service)
 	}
-	if b.Schedule != cmd.Schedule || b.Verify != cmd.Verify || b.Timezone != cmd.Timezone {
+	if ch.BackupScheduleOf(cmd.Service) != cmd.Schedule || b.Verify != cmd.Verify || b.Timezone != cmd.Timezone {
 		return refuse("%s has another schedule", cmd.Service)
 	}
 	line, _ := ch.BackupLines.Get(cmd.Service)

@@ -197,7 +197,7 @@ func (cmd Promote) apply(ch *change) error {
 	ch.end(ReleaseSuperseded, "")
 	ch.install(next)
 	ch.beginRelease(old, Release{By: cmd.By})
-	ch.awaitBackups(old)
+	ch.awaitBackups(old, nil)
 	changed := difference(old, ch.Spec)
 	ch.event(Event{Kind: EventCanaryPromoted, Revision: ch.Spec.Revision, By: cmd.By, Change: &changed})
 	return nil

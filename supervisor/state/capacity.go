@@ -36,6 +36,7 @@ func (s Service) hasExplicitCPU() bool { return s.Autoscale != nil && s.Autoscal
 // WithSupportedScaling returns a spec whose scaling policies all hosts can store, and a warning for each
 // service that it changed. Older hosts treat CPU thresholds of 80% and 50% as automatic sizing.
 func (c Cluster) WithSupportedScaling(spec Spec) (_ Spec, warnings []string) {
+	spec = c.withSupportedBackups(spec)
 	if c.Supports(stateformat.Throughput) {
 		return spec, nil
 	}

@@ -72,8 +72,8 @@ type SetSpec struct {
 	// BackedUp reports that the backups required before a release were taken or waived, so
 	// that the rollout does not take them. A host without stateformat.Stages never takes them.
 	BackedUp bool `json:"backed_up,omitempty"`
-	// Backups becomes Release.Backups of the replaced revision, if BackedUp is set. It has no
-	// effect without stateformat.DataFacts.
+	// Backups becomes Release.Backups of the replaced revision. It has no effect without stateformat.DataFacts.
+	// With stateformat.SafeDefaults, it may be set without BackedUp, and the rollout then takes the other backups.
 	Backups map[string]string `json:"backups,omitzero"`
 	// Options applies only within InProject.
 	Options ProjectOptions `json:"options,omitzero"`

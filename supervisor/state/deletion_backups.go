@@ -51,15 +51,17 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 			// This host lacks the zone, so it cannot tell the days apart.
 			return nil
 		}
-		ids := outsideRetention(candidates, r.Keep, zone, now)
-		if len(ids) == 0 || len(routine) == len(candidates) {
+		limited := r.Keep != backup.Retention{}
+		keep := cmp.Or(r.Keep, defaultKeep())
+		ids := outsideRetention(candidates, keep, zone, now)
+		if len(ids) == 0 || (limited && len(routine) == len(candidates)) {
 			return ids
 		}
 		// Backups from before deploys displace only each other.
-		outdated := outsideRetention(routine, r.Keep, zone, now)
+		outdated := outsideRetention(routine, keep, zone, now)
 		return slices.DeleteFunc(ids, func(id string) bool {
 			b, _ := c.Backups.Get(BackupKey(service, id))
-			return b.Before == 0 && !slices.Contains(outdated, id)
+			return (!limited && !b.ByDefault) || (b.Before == 0 && !slices.Contains(outdated, id))
 		})
 	}
 	needed := c.rollbackBackups(service)

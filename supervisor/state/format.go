@@ -54,7 +54,7 @@ var _ = []formatted{
 	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, DrainHost{}, Fail{}, FinishRollout{},
 	FinishTask{}, InProject{}, Park{}, Place{}, RaiseAlert{}, RegisterHost{}, ReportHealth{}, SetSpec{}, StartCanary{},
 	PruneNow{}, RollBack{}, FailCertOrder{}, WakeService{}, RequestMachine{}, DrainMachine{}, PrepareRollback{}, ReportRewind{},
-	ResumeRollout{}, ConfirmRoutes{},
+	ResumeRollout{}, ConfirmRoutes{}, SkipReleaseBackup{},
 }
 
 // ErrOlderHosts is wrapped by the error for a command that cannot be proposed

@@ -123,7 +123,7 @@ func (ch *change) recordBackups(revision uint64, ids map[string]string) {
 // addReleaseBackup records a backup that has finished while the rollout was waiting for one. The
 // backup may be for an earlier release, which was superseded during the same wait.
 func (ch *change) addReleaseBackup(t Task) {
-	if t.Before == 0 || t.Before > ch.Spec.Revision || !slices.Contains(ch.Rollout.Backups, t.Service) {
+	if t.Before == 0 || t.Before > ch.Spec.Revision || !ch.awaitsBackup(t) {
 		return
 	}
 	ch.amend(t.Before-1, func(r *Release) {
@@ -134,10 +134,16 @@ func (ch *change) addReleaseBackup(t Task) {
 	})
 }
 
+// awaitsBackup reports whether the data that a task backs up for a committed revision is still unchanged.
+func (c Cluster) awaitsBackup(t Task) bool {
+	return slices.Contains(c.Rollout.Backups, t.Service) || c.OwedBackup(t.Service) != 0
+}
+
 // checkBefore rejects a backup for a revision that may already have changed the data.
 func (cmd BeginTask) checkBefore(ch *change) error {
 	awaited := cmd.Before == ch.Rollout.Revision && slices.Contains(ch.Rollout.Backups, cmd.Service)
-	if cmd.Before != 0 && cmd.Before <= ch.Spec.Revision && !awaited && ch.Supports(stateformat.DataFacts) {
+	owed := cmd.Before == ch.OwedBackup(cmd.Service)
+	if cmd.Before != 0 && cmd.Before <= ch.Spec.Revision && !awaited && !owed && ch.Supports(stateformat.DataFacts) {
 		return refuse("revision %d is already active", ch.Spec.Revision)
 	}
 	return nil

@@ -68,11 +68,12 @@ func (ch *change) beginRollback(cmd RollBack, to Release, restores []Restore) {
 	if unmigrated && !cmd.Failed {
 		// The jobs change the data and may fail, so this is an ordinary release.
 		ch.beginRelease(old, Release{By: cmd.By})
-		ch.awaitBackups(old)
+		ch.awaitBackups(old, nil)
 		return
 	}
 	ch.beginRelease(old, Release{By: cmd.By, Back: cmd.To, WithData: len(restores) > 0})
 	ch.recordBackups(old.Revision, nil)
+	ch.waiveOwedBackups(true)
 	ch.amend(ch.Spec.Revision, func(r *Release) {
 		if r.Migration = MigrationDone; unmigrated {
 			r.Migration = MigrationIncomplete

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -18,7 +19,7 @@ type Stage string
 
 // The stages, in order.
 const (
-	// StageBackups waits for the backups that x-backup.before_deploy requires, and for the hosts to copy the
+	// StageBackups waits for the backups that precede a release, and for the hosts to copy the
 	// files that nginx serves from the images.
 	StageBackups Stage = "backups"
 	// StageJobs waits for migrations.
@@ -199,15 +200,16 @@ func (cmd FailRestart) apply(ch *change) error {
 	return nil
 }
 
-// awaitBackups makes the new rollout wait for the backups that the previous spec requires
-// before a release.
-func (ch *change) awaitBackups(old Spec) {
-	ch.recordBackups(old.Revision, nil)
+// awaitBackups makes the new rollout wait for the backups that must precede it. taken maps each
+// service that the deploy has already backed up to the ID of its backup.
+func (ch *change) awaitBackups(old Spec, taken map[string]string) {
+	ch.recordBackups(old.Revision, taken)
+	ch.waiveOwedBackups(false)
 	if len(ch.Rollout.Services) == 0 || !ch.Supports(stateformat.Stages) {
 		return
 	}
-	for _, name := range old.BackedUp() {
-		if old.BackupOf(name).BeforeDeploy && ch.Spec.BackupOf(name) != nil {
+	for _, name := range ch.Spec.BackedUp() {
+		if taken[name] == "" && ch.needsReleaseBackup(old, name) {
 			ch.Rollout.Backups = append(ch.Rollout.Backups, name)
 		}
 	}
@@ -215,11 +217,16 @@ func (ch *change) awaitBackups(old Spec) {
 
 // endReleaseBackup records the result of a backup, if the rollout waits for it.
 func (ch *change) endReleaseBackup(t Task, failed bool, why string) {
+	owed := t.Before != 0 && t.Before == ch.OwedBackup(t.Service)
+	awaited := t.Before == ch.Rollout.Revision && slices.Contains(ch.Rollout.Backups, t.Service)
 	switch {
-	case t.Before != ch.Rollout.Revision || !slices.Contains(ch.Rollout.Backups, t.Service):
+	case !owed && !awaited:
 	case !failed:
 		ch.Rollout.Backups = without(ch.Rollout.Backups, t.Service)
-	case !ch.Rollout.Paused:
+	case ch.Rollout.Active():
+		if !slices.Contains(ch.Rollout.Backups, t.Service) {
+			ch.Rollout.Backups = append(slices.Clone(ch.Rollout.Backups), t.Service)
+		}
 		ch.pause(fmt.Sprintf("the backup of %s before the release failed: %s; to skip it, run supervisord deploy --resume --no-backup", t.Service, why))
 	}
 }
@@ -229,6 +236,15 @@ type SkipReleaseBackup struct {
 	Revision uint64 `json:"revision"`
 	Service  string `json:"service"`
 	Why      string `json:"why"`
+	// Later only postpones the backup; see Cluster.OwedBackup. It requires stateformat.SafeDefaults.
+	Later bool `json:"later,omitempty"`
+}
+
+func (cmd SkipReleaseBackup) format() int {
+	if cmd.Later {
+		return stateformat.SafeDefaults
+	}
+	return stateformat.Stages
 }
 
 func (cmd SkipReleaseBackup) apply(ch *change) error {
@@ -239,6 +255,12 @@ func (cmd SkipReleaseBackup) apply(ch *change) error {
 		return refuse("revision %d is not waiting for a backup of %s", cmd.Revision, cmd.Service)
 	}
 	ch.Rollout.Backups = without(ch.Rollout.Backups, cmd.Service)
+	if cmd.Later {
+		// The data is still that from before the first release that went without a backup.
+		ch.setOwedBackup(cmd.Service, cmp.Or(ch.OwedBackup(cmd.Service), cmd.Revision))
+		return nil
+	}
+	ch.setOwedBackup(cmd.Service, 0)
 	ch.event(Event{Kind: EventBackupSkipped, Service: cmd.Service, Revision: cmd.Revision, Reason: cmd.Why})
 	return nil
 }

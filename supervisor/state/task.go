@@ -2,7 +2,6 @@ package state
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -73,7 +72,7 @@ type Task struct {
 // unless it waits for the backup.
 func (t Task) Overtaken(c Cluster) string {
 	c = c.For(t.Service)
-	if t.Kind != TaskBackup || t.Before == 0 || t.Before > c.Spec.Revision || slices.Contains(c.Rollout.Backups, t.Service) {
+	if t.Kind != TaskBackup || t.Before == 0 || t.Before > c.Spec.Revision || c.awaitsBackup(t) {
 		return ""
 	}
 	return fmt.Sprintf("revision %d became active before its backup was complete", t.Before)

@@ -42,6 +42,9 @@ func (cmd FinishTask) apply(ch *change) error {
 	case TaskBackup:
 		line = cmd.backup(ch, t, line)
 		ch.endReleaseBackup(t, cmd.Error != "" || cmd.Record == nil, cmd.Error)
+		if t.Before != 0 && cmd.Error == "" && cmd.Record != nil {
+			line.Owed = 0
+		}
 	case TaskDrill:
 		line = cmd.drill(ch, t, line)
 	case TaskRestore:
@@ -76,6 +79,7 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 	r.Host = t.Host
 	r.By = t.By
 	r.Before = t.Before
+	r.ByDefault = ch.takenByDefault(t)
 	r.Data = ch.backupData(t, r.Began)
 	ch.addReleaseBackup(t)
 	if active := ch.Spec.Backup.Store(); r.Store != "" && r.Store != active {

@@ -249,13 +249,16 @@ func (b Orders) BackUpBefore(ctx context.Context, c state.Cluster, by string) er
 	return err
 }
 
-// TakeBackups is BackUpBefore, and maps each service to the ID of its backup.
+// TakeBackups is BackUpBefore, and maps each service to the ID of its backup. It leaves a stopped
+// database to the release, which backs it up once it has started.
 func (b Orders) TakeBackups(ctx context.Context, c state.Cluster, by string) (map[string]string, error) {
 	ids := map[string]string{}
 	type run struct{ service, task string }
 	var runs []run
 	for _, name := range c.Spec.BackedUp() {
-		if !c.Spec.BackupOf(name).BeforeDeploy {
+		scale, _ := c.Scales.Get(name)
+		postponed := scale.Stopped() && plan.ServingHost(c, name) == "" && c.Supports(stateformat.SafeDefaults)
+		if !c.Spec.BackupOf(name).BeforeDeploy || postponed {
 			continue
 		}
 		t, err := b.BeginWhenFree(ctx, exchange.TaskOrder{Kind: state.TaskBackup, Service: name, By: by, Before: c.Spec.Revision + 1})

@@ -111,6 +111,9 @@ func (k storageKind) take(ctx context.Context, w *work, job backup.Job, cmd *sta
 	if err != nil {
 		return err
 	}
+	if existing := c.StorageBefore(s.Name, w.task.Before, places); len(existing) > 0 {
+		places = existing
+	}
 	if swap, vacated := state.Vacated(c, s.Name); vacated {
 		return fmt.Errorf("task %s is replacing the storage of %s", swap.ID, s.Name)
 	}

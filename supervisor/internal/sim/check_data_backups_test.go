@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -36,6 +37,8 @@ type revisionData struct {
 	// exempt is set if the next revision needs no backup: it is a rollback, changes no service, or
 	// has skipped the backup.
 	exempt bool
+	// postponed is set if a database was down, so that the next revision had to start it before its backup.
+	postponed bool
 	// promoted is set if the next revision was a canary, whose backup is from its start.
 	promoted bool
 	spec     state.Spec
@@ -216,7 +219,10 @@ func (d *dataModel) leaveRevision(c state.Cluster, by state.Command) {
 	d.backups.overruled = false
 	rollback := d.cluster.Rollout.Back
 	_, promoted := by.(state.Promote)
-	left := &revisionData{time.Now(), d.cluster.Index, rollback || len(d.cluster.Rollout.Services) == 0, promoted, c.Spec, map[string]writeSet{}}
+	left := &revisionData{
+		at: time.Now(), index: d.cluster.Index, exempt: rollback || len(d.cluster.Rollout.Services) == 0, promoted: promoted,
+		spec: c.Spec, services: map[string]writeSet{},
+	}
 	for _, service := range c.Spec.BackedUp() {
 		left.services[service] = d.backedUpData(c.Spec, service)
 	}
@@ -241,9 +247,15 @@ func (d *dataModel) checkRolledBackData(revision uint64) {
 // checkBackedUpFirst checks a container of the active revision that is about to change the data of a service.
 func (d *dataModel) checkBackedUpFirst(service string, k *dataContainer) {
 	left := d.backups.left[d.cluster.Spec.Revision-1]
+	policy := d.cluster.Spec.BackupOf(service)
 	if left == nil || left.exempt || left.promoted || k.placed < left.index || left.services[service].count() == 0 ||
-		!left.spec.BackupOf(service).BeforeDeploy || d.cluster.Spec.BackupOf(service) == nil ||
-		left.spec.Services[k.launch.Service].Container.Image == k.launch.Spec.Image {
+		policy == nil || left.spec.Services[k.launch.Service].Container.Image == k.launch.Spec.Image {
+		return
+	}
+	migrates := k.service.Once() && !k.service.Scheduled()
+	byDefault := migrates && !policy.NotBeforeDeploy && policy.Continuous == nil && d.cluster.Supports(stateformat.SafeDefaults)
+	requested := left.spec.BackupOf(service).BeforeDeploy && (migrates || !left.postponed)
+	if !byDefault && !requested {
 		return
 	}
 	for _, b := range d.backups.stored {
@@ -327,5 +339,6 @@ func (d *dataModel) checkNothingToRollBack(c state.Cluster, revision uint64) {
 // needsBackupAfter reports whether the release that followed a revision must have backed up a service.
 func (d *dataModel) needsBackupAfter(revision uint64, service string) bool {
 	next, _ := d.cluster.Releases.Get(state.ReleaseKey(revision + 1))
-	return !d.backups.left[revision].exempt && next.State == state.ReleaseHealthy && next.Spec.BackupOf(service) != nil
+	left := d.backups.left[revision]
+	return !left.exempt && !left.postponed && next.State == state.ReleaseHealthy && next.Spec.BackupOf(service) != nil
 }

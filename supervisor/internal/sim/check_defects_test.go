@@ -82,16 +82,11 @@ func releaseDefects() map[string]defect {
 
 func storageDefects() map[string]defect {
 	nested := dataProject(map[string]string{"files": "[/srv/files:/data]", "db": "[/srv/files/db:" + postgresDirectory + "]"})
-	paired := nested.with(composeKeys{"services.db.x-database.standby": "true"})
 	unmount := step{action: "unmount", service: "db", n: 1, lasts: time.Minute}
 	return map[string]defect{
 		"runs-above-empty-mount-point": {
 			"A service starts without the data of a database in a subdirectory, if the missing disk leaves an empty mount point.",
 			inTurn(1, nested, unmount),
-		},
-		"switch-splits-shared-storage": {
-			"After a switch of the primary, a service that shares the database's storage is left with the other copy.",
-			inTurn(3, paired, step{action: "switch", service: "db"}, deployOf(composeKeys{"services.db.x-database.standby": ""})),
 		},
 	}
 }

@@ -176,17 +176,9 @@ func (d *dataModel) checkSharedContents(k *dataContainer, i state.Instance, excu
 			}
 			shared := c.writes.intersect(d.written.contents(pathOf(m))).without(excused)
 			if unseen := shared.without(k.host.contents(m)); unseen.count() > 0 {
-				d.fail(d.sharingInvariant(c, i.Service), "%s mounts %s on %s and does not see %s that %s has in %s",
+				d.fail("shared-storage", "%s mounts %s on %s and does not see %s that %s has in %s",
 					i.Name, m.Place(), i.Host, d.describe(unseen), c.service, c.mount.Place())
 			}
 		}
 	}
-}
-
-// sharingInvariant returns the invariant that is violated if a service's mount lacks the data of a claim.
-func (d *dataModel) sharingInvariant(c *claim, service string) string {
-	if d.switched[c.service] || d.switched[service] {
-		return "switch-splits-shared-storage"
-	}
-	return "shared-storage"
 }

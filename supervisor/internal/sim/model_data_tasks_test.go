@@ -197,6 +197,9 @@ func (r backupRunner) backUp(ctx context.Context, c state.Cluster, t state.Task)
 func (r backupRunner) capture(c state.Cluster, t state.Task) (b storedBackup, dumped *dataContainer, err error) {
 	defer r.model.lock()()
 	policy, places := c.Spec.BackupOf(t.Service), c.Spec.BackedUpStorage(t.Service)
+	if existing := c.StorageBefore(t.Service, t.Before, places); len(existing) > 0 {
+		places = existing
+	}
 	db, notServing := r.serving(c, t.Service)
 	switch swap, vacated := state.Vacated(c, t.Service); {
 	case !policy.OfFiles() && notServing != nil:

@@ -33,12 +33,10 @@ type dataModel struct {
 	// deleted holds the writes of the projects that were removed with their data.
 	deleted writeSet
 	// writers maps a stateful service to the containers that have acknowledged its writes, in order.
-	writers map[string][]string
-	backups backupModel
-	targets targetModel
-	orders  orderModel
-	// switched is the set of databases that have changed their primary.
-	switched map[string]bool
+	writers  map[string][]string
+	backups  backupModel
+	targets  targetModel
+	orders   orderModel
 	archives map[chainKey]*chainFiles
 	// copies holds the data that is in transit between hosts.
 	copies []map[string]fileTree
@@ -87,8 +85,8 @@ func newDataModel(w *world) *dataModel {
 	return &dataModel{
 		w: w, hosts: map[string]*dataHost{}, network: fileTree{}, containers: map[string]*dataContainer{},
 		written: fileTree{}, writers: map[string][]string{}, backups: newBackupModel(), archives: map[chainKey]*chainFiles{},
-		switched: map[string]bool{},
-		targets:  targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
+
+		targets: targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
 	}
 }
 
@@ -385,11 +383,10 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 		if cmd.Force {
 			d.giveUpUnreplicated(before, cmd)
 		}
-	case state.AdvancePair:
-		p, _ := after.Pairs.Get(cmd.Service)
-		d.switched[cmd.Service] = d.switched[cmd.Service] || p.Switch.Phase != ""
 	case state.SkipReleaseBackup:
-		if after.Scope() == "" {
+		if after.Scope() == "" && cmd.Later {
+			d.backups.left[cmd.Revision-1].postponed = true
+		} else if after.Scope() == "" {
 			d.backups.left[cmd.Revision-1].exempt = true
 		}
 	case state.ClaimBackup, state.ReportUnknownFiles, state.ReconcileBackups:

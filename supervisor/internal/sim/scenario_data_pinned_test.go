@@ -57,6 +57,9 @@ func TestSimDataOperations(t *testing.T) {
 	db := withBackup(dataProject(map[string]string{"db": "[data:" + postgresDirectory + "]"}), "db", "{last: 9}")
 	files := db.with(composeKeys{"services.db.x-backup.engine": "files"})
 	paired := db.with(composeKeys{"services.db.x-database.standby": "true"})
+	byDefault := withBackup(migratedProject(), "db", "").with(composeKeys{"services.db.x-backup.before_deploy": "", "services.db.x-backup.schedule": ""})
+	migration := composeKeys{"services.migrate.image": "migrate:2"}
+	whileStopped := []step{{action: "stop", service: "db", lasts: time.Minute}, {action: "edit", after: 20 * time.Second, edit: migration}}
 	on := func(action string) step { return step{action: action, service: "db"} }
 	regret := step{action: "regret", service: "db", edit: composeKeys{"services.db.image": "postgres:16-2"}}
 	daily, shorter := db.with(composeKeys{"services.db.x-backup.keep": "{daily: 7}"}), composeKeys{"services.db.x-backup.keep": "{last: 1}"}
@@ -84,6 +87,8 @@ func TestSimDataOperations(t *testing.T) {
 		"forget":                           {inTurn(1, db, unmounted("unmount-forget")), eventReached(state.EventStorageForgotten)},
 		"acknowledge":                      {inTurn(1, db, on("start-over")), "acknowledge_drop"},
 		"edit while stopped":               {inTurn(1, db, step{action: "stop", service: "db"}, step{action: "edit", edit: regret.edit}), "skip_release_backup"},
+		"migration":                        {inTurn(1, byDefault, deployOf(migration)), eventReached(state.EventBackupDone)},
+		"migration while stopped":          {inTurn(1, byDefault, whileStopped...), eventReached(state.EventBackupDone)},
 		"move":                             {inTurn(3, db, on("move")), eventReached(state.EventDataMoved)},
 		"recover":                          {inTurn(3, db, on("backup"), on("recover")), eventReached(state.EventDataRecovered)},
 		"switch":                           {inTurn(3, paired, on("switch")), eventReached(state.EventPrimarySwitched)},

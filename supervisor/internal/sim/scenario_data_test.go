@@ -30,7 +30,7 @@ import (
 //   - rollback-data: the backups that a rollback with data offers and restores hold the data of its target.
 //   - dumps-take-turns: no migration runs together with a dump or a restore of its database, unless an operator
 //     asks for that during the migration.
-//   - backed-up-first: no release changes data before the backup that before_deploy promises.
+//   - backed-up-first: no release changes data before the backup that x-backup promises.
 //   - witnessed: no backup of a service is deleted while its bucket has one from another copy of the
 //     state, until an operator reconciles. The other copy's files are never deleted.
 //   - no-false-alarm: the backups need no reconciliation unless there is another copy of the state.
@@ -253,7 +253,7 @@ func drawKeep(g *generator) string {
 	return pick(g, "{last: 1}", "{last: 2}", "{last: 5}", "{daily: 7}", "{last: 3, daily: 7}", longKeep)
 }
 
-func drawSchedule(g *generator) string { return pick(g, `"@every 1m"`, `"@every 1m"`, `"@daily"`) }
+func drawSchedule(g *generator) string { return pick(g, `"@every 1m"`, `"@every 1m"`, "") }
 
 // commandBackup returns the keys of a dump command for the data in /data.
 func commandBackup() composeKeys {
@@ -279,7 +279,7 @@ func addBackup(g *generator, name string) {
 	g.project.set(name, "x-backup.to", pick(g, `["s3://backups/sim"]`, `["s3://backups/sim"]`, "[/var/backups/sim]"))
 	g.project.set(name, "x-backup.schedule", drawSchedule(g))
 	g.project.set(name, "x-backup.keep", drawKeep(g))
-	g.project.set(name, "x-backup.before_deploy", pick(g, "true", "false", "false"))
+	g.project.set(name, "x-backup.before_deploy", pick(g, "true", "false", ""))
 }
 
 func drawBackups(g *generator) {
@@ -305,7 +305,7 @@ func editBackups(g *generator) composeKeys {
 	case 0:
 		keys.set(name, "x-backup.schedule", drawSchedule(g))
 	case 1:
-		keys.set(name, "x-backup.before_deploy", pick(g, "true", "false"))
+		keys.set(name, "x-backup.before_deploy", pick(g, "true", "false", ""))
 	default:
 		keys.set(name, "x-backup.keep", drawKeep(g))
 	}

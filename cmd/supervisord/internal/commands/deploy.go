@@ -107,7 +107,7 @@ func Deploy(e cli.Env) *cobra.Command {
 	c.Flags().BoolVar(&f.upload, "upload", false, "with --image, send the images from this machine's Docker instead of pulling them")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, without secret values, and change nothing")
 	c.Flags().BoolVar(&f.rehearse, "rehearse", false, "run the migrations on a copy of the newest PostgreSQL backup, and change nothing")
-	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
+	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups before the release")
 	f.registerAcceptErrors(c)
 	c.Flags().BoolVar(&f.resume, "resume", false, "continue the paused release")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")

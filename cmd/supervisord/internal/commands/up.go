@@ -73,7 +73,7 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
 	f.registerOverrides(c)
 	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
 	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
-	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups required by x-backup.before_deploy")
+	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups before the release")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what the deploy would change, without secret values, and change nothing")
 	f.registerAcceptErrors(c)
 	f.registerProjectOptions(c)

@@ -180,9 +180,9 @@ func meanings() map[string]string {
 		"x-backup.check":        "for `files`, `restic` and `command`: must succeed on the restored data for a restore test to pass",
 		"x-backup.restic_image": "for `restic`: an image with restic 0.14 or later and a shell (default `restic/restic:0.18.0`)",
 		"x-backup.database":     "the only database to back up (default: all)",
-		"x-backup.schedule":     "when to take backups: a cron expression, `@daily` or `\"@every 6h\"`",
+		"x-backup.schedule":     "when to take backups: a cron expression, `@daily`, `\"@every 6h\"` or `never` (default daily at 03:00, or `never` with `continuous`)",
 		"x-backup.timezone":     "time zone of the schedule (default UTC)",
-		"x-backup.to":           "directories and `s3://bucket/prefix` URLs; each gets a copy",
+		"x-backup.to":           "directories and `s3://bucket/prefix` URLs; each gets a copy (default `/var/backups/supervisord`)",
 		"x-backup.keep.last":    "number of most recent backups to keep",
 		"x-backup.keep.daily":   "number of daily backups to keep",
 		"x-backup.keep.weekly":  "number of weekly backups to keep",
@@ -192,7 +192,8 @@ func meanings() map[string]string {
 			"the first backup is tested immediately",
 		"x-backup.max_drop": "pause pruning and report a problem if a backup loses more than this fraction of its rows or size " +
 			"(default 50%; 100% disables the check)",
-		"x-backup.before_deploy": "take a backup before each deploy, and reject the deploy if the backup fails",
+		"x-backup.before_deploy": "`true` takes a backup before each release, and `false` before none; by default, a release that runs " +
+			"a migration is backed up first, unless `continuous` covers it",
 		"x-backup.continuous": "`true` or the keys below: archive PostgreSQL's write-ahead log, " +
 			"for [point-in-time recovery](../point-in-time-recovery.md)",
 		"x-backup.continuous.keep":       "how far back the database can be restored (default 7d)",

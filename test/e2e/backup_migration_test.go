@@ -1,0 +1,64 @@
+package e2e_test
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// The second version's migration destroys a column, and a rollback with data brings every value back.
+func TestMigrationIsBackedUpFirst(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	binary, _ := build(t)
+	app := buildOrders(t)
+	const always = "before_deploy: true, "
+	for name, c := range map[string]struct {
+		// keys are those of x-backup in each version.
+		keys    [2]string
+		stopped bool
+	}{
+		"by default":              {},
+		"with a new key":          {keys: [2]string{"before_deploy: false, ", always}},
+		"stopped":                 {stopped: true},
+		"stopped, with every key": {keys: [2]string{always, always}, stopped: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := wayBackShop{orderShop: orderShop{engine: orderEngines()[0], app: app, storage: filepath.Join(t.TempDir(), "data"), host: "demo", rows: 100}}
+			s.orderShop.engine.name = "migrated"
+			s.orderShop.engine.migrations[1] = `"ALTER TABLE orders1 RENAME TO orders2; UPDATE items SET v = NULL"`
+			s.site = newSite(t, binary, "1s")
+			file := func(version int) string {
+				return strings.Replace(s.orderShop.file(version), always, "verify: never, "+c.keys[version-1], 1)
+			}
+			if err := cmp.Or(s.WriteCompose(file(1)), s.Start(s.ctx)); err != nil {
+				t.Fatal(err)
+			}
+			s.event(state.EventReleaseHealthy, "revision 1")
+			s.backUp()
+			s.query(`"INSERT INTO TABLE SELECT n, 'late' FROM generate_series(101, 150) n"`, "items")
+
+			if c.stopped {
+				s.runs(0, "", "stop", s.database(), s.database()+"-migrate", s.database()+"-web")
+			}
+			next := filepath.Join(t.TempDir(), "compose.yml")
+			if err := os.WriteFile(next, []byte(file(2)), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			s.runs(0, "revision 2 is healthy", "up", "-f", next)
+			const values = `"SELECT count(v) FROM TABLE"`
+			if got := s.query(values, "items"); got != "0" {
+				t.Fatalf("the migration has left %s values", got)
+			}
+			s.runs(0, "revision 3 is healthy", "rollback", "--with-data", "--yes")
+			if got := s.query(values, "items"); got != "150" {
+				t.Errorf("invariant: %s of 150 values have come back", got)
+			}
+		})
+	}
+}
