@@ -109,9 +109,10 @@ func (b *builder) storageBackups(spec state.Spec) {
 			b.warn(p, "the service has no writable volume or directory, so its backups work only if the image declares a volume")
 		}
 		if len(listed) == 0 && len(storage) > 1 && s.Backup.Engine == state.EngineCommand {
-			b.warn(p, "the dump counts as the backup of all of the service's storage, and a restore replaces all of it; list what the dump contains under volumes")
+			b.path(p.child("volumes"), "missing, so it is unclear which of the service's volumes the dump contains",
+				"a list of those volumes, such as volumes: ["+storage[0].Target+"]")
 		}
-		b.checkBackedUp(p, s, storage)
+		b.checkBackedUp(p, s, storage, spec.DatabaseStorage(name))
 	}
 }
 
@@ -134,8 +135,9 @@ func (b *builder) backupPath(p place, item *value, s state.Service) string {
 	return path.Clean(s.Container.Mounts[at].Target)
 }
 
-// checkBackedUp reports storage that cannot be backed up safely as configured.
-func (b *builder) checkBackedUp(p place, s state.Service, storage []state.Mount) {
+// checkBackedUp reports storage that cannot be backed up safely as configured. database has the
+// mounts with the service's data directory.
+func (b *builder) checkBackedUp(p place, s state.Service, storage, database []state.Mount) {
 	for _, m := range storage {
 		if m.Type == "bind" && b.files.isRegular(m.Source) {
 			b.path(p, m.Source+" is a single file, and only directories can be backed up and restored",
@@ -147,8 +149,9 @@ func (b *builder) checkBackedUp(p place, s state.Service, storage []state.Mount)
 		}
 	}
 	live := s.Backup.Engine == state.EngineRestic || s.Backup.Storage.Consistency == state.ConsistencyLive
-	if s.Database != nil && live {
-		b.warn(p, "the files of a running database cannot be copied consistently; use the database's own engine, or engine files with consistency pause")
+	hasDatabase := func(m state.Mount) bool { return slices.ContainsFunc(database, m.Contains) }
+	if s.Database != nil && live && slices.ContainsFunc(storage, hasDatabase) {
+		b.path(p, "the files of a running database cannot be copied consistently", "the database's own engine, or engine files with consistency pause")
 	}
 }
 

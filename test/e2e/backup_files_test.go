@@ -141,6 +141,7 @@ func TestDumpAndRestoreCommands(t *testing.T) {
     environment: {APP_PASSWORD: `+dbPassword+`}
     volumes: ["notes:/data", "exports:/exports"]
     x-backup: {engine: command, ready: [ls, /started], restore: [sqlite3, -bail, /data/db], check: [sqlite3, /data/db, SELECT v FROM t], TARGETS,
+      volumes: [notes, exports],
       dump: "if [ -e /broken ]; then echo partial; echo cannot log in with $$APP_PASSWORD >&2; exit 3; fi; sqlite3 /data/db .dump"}
 volumes: {notes: {}, exports: {}}
 `, 1)
