@@ -22,6 +22,7 @@ var _, _ transport = (*raft.NetworkTransport)(nil), (*raft.InmemTransport)(nil)
 // last failed. It changes no request and no response.
 type contacts struct {
 	transport
+	inbox *inbox
 	// activity wakes the transport's pipelines, and resend is their interval for unchanged state.
 	activity *activity
 	resend   time.Duration
@@ -30,8 +31,16 @@ type contacts struct {
 	heard, failed map[raft.ServerID]time.Time
 }
 
+// newContacts wraps t, which may be nil. The caller must close the inbox.
 func newContacts(t transport, resend time.Duration, a *activity) *contacts {
-	return &contacts{transport: t, resend: resend, activity: a, heard: map[raft.ServerID]time.Time{}, failed: map[raft.ServerID]time.Time{}}
+	var incoming <-chan raft.RPC
+	if t != nil {
+		incoming = t.Consumer()
+	}
+	return &contacts{
+		transport: t, inbox: newInbox(incoming), resend: resend, activity: a,
+		heard: map[raft.ServerID]time.Time{}, failed: map[raft.ServerID]time.Time{},
+	}
 }
 
 // AppendEntriesPipeline implements raft.Transport.

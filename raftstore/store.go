@@ -90,9 +90,12 @@ func (s *Store) start(c Config, m Machine) error {
 	}
 	s.raft, err = raft.NewRaft(rc, fsm{m}, s.stores.Log, s.stores.Stable, s.stores.Snapshots, over)
 	if err != nil {
+		s.contacts.inbox.close()
 		return fmt.Errorf("start Raft: %w", err)
 	}
+	s.contacts.inbox.server.Store(s.raft)
 	if err := s.campaignIfAlone(); err != nil {
+		s.contacts.inbox.close()
 		return errors.Join(err, s.raft.Shutdown().Error())
 	}
 	return nil
@@ -250,7 +253,7 @@ func (s *Store) Stats() Stats {
 	}
 	if !st.IsLeader {
 		st.LastContact = -1
-		if at := s.raft.LastContact(); !at.IsZero() {
+		if at := s.lastContact(); !at.IsZero() {
 			st.LastContact = time.Since(at)
 		}
 	}
@@ -263,7 +266,7 @@ func (s *Store) Stats() Stats {
 func (s *Store) InContact(server string) bool {
 	at, _ := s.contacts.last(server)
 	if _, leader := s.raft.LeaderWithID(); string(leader) == server {
-		at = s.raft.LastContact()
+		at = s.lastContact()
 	}
 	return time.Since(at) <= 2*s.contacts.resend
 }
@@ -277,6 +280,7 @@ func (s *Store) Close(context.Context) error {
 	s.activity.begin() // Wake resting pipelines, which the shutdown waits for.
 	s.answers.Wait()
 	err := s.raft.Shutdown().Error()
+	s.contacts.inbox.close()
 	s.waits.Wait()
 	if closer, ok := s.transport.(raft.WithClose); ok {
 		err = errors.Join(err, closer.Close())
