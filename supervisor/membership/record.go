@@ -59,8 +59,9 @@ func Read(stateDir string) (*Record, error) {
 	return &m, nil
 }
 
-// First reports whether this host creates its cluster.
-func (m *Record) First() bool { return m == nil || len(m.Peers) == 0 }
+// First reports whether this host has yet to create its cluster. A host that has done so and then lost its Raft log
+// must get the log from the leader, or it would lead a second cluster with the same ID.
+func (m *Record) First() bool { return m == nil || (len(m.Peers) == 0 && m.Cluster == "") }
 
 // Write replaces the record in a state directory.
 func (m Record) Write(stateDir string) error {
