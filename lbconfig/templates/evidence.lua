@@ -1,7 +1,7 @@
 -- Decides whether a site whose requests are late is full. Latency alone cannot show that, because a
 -- dependency may be slow, and holding requests would then only delay them. The evidence is one of these:
 --
---   QUEUE    The daemon finds connections in the instances' accept queues.
+--   QUEUE    The daemon finds connections in the instances' accept queues, and they may be nginx's own.
 --   CPU      The daemon finds the instances short of CPU, which they were not while requests were in time.
 --   WORKERS  The instances complete just the work that their declared workers can do, and more arrives.
 --   LOSS     Responses got slower until most clients gave up, so there is little left to lose.

@@ -9,7 +9,8 @@ local EVERY, CALM_EVERY = 0.2, 5
 -- The milliseconds after which a query is abandoned.
 local TIMEOUT = 1000
 
-local REQUEST = "POST /.supervisord/full?service=%s&responses=%.3f&work=%.3f&offered=%.3f HTTP/1.0\r\nContent-Length: 0\r\n\r\n"
+local REQUEST = "POST /.supervisord/full?service=%s&open=%d&responses=%.3f&work=%.3f&offered=%.3f" ..
+    " HTTP/1.0\r\nContent-Length: 0\r\n\r\n"
 local RESPONSE = "\r\n\r\nfull=(%l+) responses=([%d.]+) busy=([%d.]+) offered=([%d.]+)\n$"
 
 -- The daemon's address may be nil.
@@ -20,7 +21,7 @@ function M.start(daemon)
 end
 
 local function query(site)
-    local request = string.format(REQUEST, site.name, evidence.rates(site.load.evidence, native.now()))
+    local request = string.format(REQUEST, site.name, overload.backlog(site), evidence.rates(site.load.evidence, native.now()))
     local socket = ngx.socket.tcp()
     socket:settimeout(TIMEOUT)
     local ok, err = socket:connect(daemon_host, tonumber(daemon_port))

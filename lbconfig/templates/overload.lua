@@ -111,7 +111,8 @@ local function leeway(q)
     return math.min(MOST_LEEWAY, 1 + q.wait / WAIT_SCALE)
 end
 
-local function backlog(site)
+-- backlog returns the number of requests that have a slot of any instance.
+function M.backlog(site)
     local sum = 0
     for _, s in ipairs(site.members) do
         sum = sum + M.depth(s)
@@ -129,7 +130,7 @@ end
 
 local function start_limit(attempt, now, reason)
     local q = attempt.site.load
-    q.reason, q.first_backlog = reason, backlog(attempt.site)
+    q.reason, q.first_backlog = reason, M.backlog(attempt.site)
     q.limited_at, q.ended_at, q.held_at = now, now, now
     evidence.limited(q.evidence)
     local throughput = evidence.throughput(q.evidence, now, #attempt.site.members)
@@ -386,7 +387,7 @@ end
 local function fails_trial(site)
     local q = site.load
     local is_draining = not q.limit.has_worked and not evidence.is_losing(q.evidence)
-    return is_draining and evidence.has_lost_throughput(q.evidence) and backlog(site) < HALF * q.first_backlog
+    return is_draining and evidence.has_lost_throughput(q.evidence) and M.backlog(site) < HALF * q.first_backlog
 end
 
 local function review_limit(site, now)

@@ -26,6 +26,8 @@ type SiteLoad struct {
 	Responses float64 `json:"responses"`
 	Work      float64 `json:"work"`
 	Offered   float64 `json:"offered"`
+	// Open is no rate, but the number of requests that are in the instances.
+	Open float64 `json:"open"`
 }
 
 // GaugeReading counts a site's instances on a host. The counts are estimates if only some were measured.
@@ -34,6 +36,8 @@ type GaugeReading struct {
 	// Queued counts those with an accept queue, and Full also those that are short of CPU.
 	Queued float64 `json:"queued"`
 	Full   float64 `json:"full"`
+	// Waiting counts the connections in the accept queues whose clients have not left.
+	Waiting float64 `json:"waiting"`
 	// Load is the sum of the loads in all hosts' recent queries.
 	Load SiteLoad `json:"load"`
 }

@@ -17,6 +17,8 @@ import (
 type Saturation struct {
 	// Queued is set if connections wait in the accept queue, so no worker is free.
 	Queued bool
+	// Waiting counts the connections in that queue whose clients have not left.
+	Waiting int
 	// ShortOfCPU is set if the container is at its CPU limit, waits for the host's CPUs, or does most of
 	// its work in threads that never rest.
 	ShortOfCPU bool
@@ -47,7 +49,7 @@ func (s *Sampler) Saturation(ctx context.Context, t Target) (Saturation, error) 
 		return Saturation{}, &TargetError{t.Instance, err}
 	}
 	defer g.close()
-	wasQueued, queueErr := s.isQueued(t)
+	queueBefore, queueErr := s.acceptQueue(t)
 	before, err := s.readActivity(g)
 	if err := errors.Join(queueErr, err); err != nil {
 		return Saturation{}, &TargetError{t.Instance, err}
@@ -59,8 +61,10 @@ func (s *Sampler) Saturation(ctx context.Context, t Target) (Saturation, error) 
 	}
 	after, err := s.readActivity(g)
 	found := Saturation{ShortOfCPU: isShortOfCPU(before, after, s.cpuLimit(after.cpuLimit))}
-	if wasQueued {
-		found.Queued, queueErr = s.isQueued(t)
+	if queueBefore.Queued {
+		var queueAfter Saturation
+		queueAfter, queueErr = s.acceptQueue(t)
+		found.Queued, found.Waiting = queueAfter.Queued, min(queueBefore.Waiting, queueAfter.Waiting)
 	}
 	if err := errors.Join(queueErr, err); err != nil {
 		return Saturation{}, &TargetError{t.Instance, err}
@@ -68,17 +72,24 @@ func (s *Sampler) Saturation(ctx context.Context, t Target) (Saturation, error) 
 	return found, nil
 }
 
-func (s *Sampler) isQueued(t Target) (bool, error) {
+// acceptQueue returns one reading of Queued and Waiting.
+func (s *Sampler) acceptQueue(t Target) (found Saturation, err error) {
 	if t.Port == 0 {
-		return false, nil
+		return found, nil
 	}
 	var q queue
 	defer q.close()
-	err := q.find(filepath.Join(s.proc, strconv.Itoa(t.PID), "net"), t.Port)
-	if err != nil {
-		return false, optional(err)
+	net := filepath.Join(s.proc, strconv.Itoa(t.PID), "net")
+	if err := q.find(net, t.Port); err != nil || *q.length == 0 {
+		return found, optional(err)
 	}
-	return *q.length > 0, nil
+	found.Queued = true
+	err = scanTable(filepath.Join(net, "tcp"+q.version), established, func(k tableSocket) {
+		if int(k.local.Port()) == t.Port && k.isUnaccepted {
+			found.Waiting++
+		}
+	})
+	return found, optional(err)
 }
 
 func (s *Sampler) readActivity(g *group) (activity, error) {

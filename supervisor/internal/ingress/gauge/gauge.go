@@ -60,6 +60,8 @@ type Gauge struct {
 	mu sync.Mutex
 	// loads has the latest load of each site on each host that has asked.
 	loads map[source]sentLoad
+	// foreign has the time at which each site's queue was last found to be foreign; see isForeign.
+	foreign map[string]time.Time
 }
 
 type source struct{ service, host string }
@@ -70,7 +72,9 @@ type sentLoad struct {
 }
 
 // New returns a Gauge.
-func New(o Options) *Gauge { return &Gauge{Options: o, loads: map[source]sentLoad{}} }
+func New(o Options) *Gauge {
+	return &Gauge{Options: o, loads: map[source]sentLoad{}, foreign: map[string]time.Time{}}
+}
 
 // Read implements peer.Gauge.
 func (g *Gauge) Read(ctx context.Context, q peer.GaugeQuery) (peer.GaugeReading, error) {
@@ -97,9 +101,26 @@ func (g *Gauge) totalLoad(service string) (total peer.SiteLoad) {
 			total.Responses += l.Responses
 			total.Work += l.Work
 			total.Offered += l.Offered
+			total.Open += l.Open
 		}
 	}
 	return total
+}
+
+// isForeign reports whether a site's accept queues belong to callers that bypass nginx. Those would take the place
+// of each request that nginx holds. That is so once most of the waiting connections cannot be nginx's, and for as
+// long as any cannot. Each instance's health check may be waiting too.
+func (g *Gauge) isForeign(service string, r peer.GaugeReading) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.foreign, func(_ string, at time.Time) bool { return time.Since(at) > loadMaxAge })
+	_, was := g.foreign[service]
+	others := r.Waiting - r.Load.Open - r.Instances
+	is := others > r.Load.Open || (was && others > 0)
+	if is {
+		g.foreign[service] = time.Now()
+	}
+	return is
 }
 
 // serving returns the instances of a service that get requests.
@@ -123,6 +144,7 @@ func (g *Gauge) measure(ctx context.Context, service string) (reading peer.Gauge
 	for _, s := range found {
 		weight := float64(len(own)) / float64(len(found))
 		reading.Instances += weight
+		reading.Waiting += weight * float64(s.Waiting)
 		if s.Queued {
 			reading.Queued += weight
 		}
@@ -155,6 +177,7 @@ func (g *Gauge) collect(ctx context.Context, c state.Cluster, q peer.GaugeQuery)
 		total.Instances += r.Instances
 		total.Queued += r.Queued
 		total.Full += r.Full
+		total.Waiting += r.Waiting
 		// Each host has the sum of the same loads, unless it has missed one.
 		if r.Load.Responses >= total.Load.Responses {
 			total.Load = r.Load

@@ -71,7 +71,7 @@ func (k *cluster) ask(host, query string) string {
 	return fmt.Sprint(w.Code, " ", w.Body)
 }
 
-const idle = "service=web&responses=0&work=0&offered=0"
+const idle = "service=web&open=0&responses=0&work=0&offered=0"
 
 func TestSiteIsFullIfMostInstancesAre(t *testing.T) {
 	queued, busy := sample.Saturation{Queued: true}, sample.Saturation{ShortOfCPU: true}
@@ -99,9 +99,9 @@ func TestSiteIsFullIfMostInstancesAre(t *testing.T) {
 func TestRecentLoadsOfAllHostsAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster()
-		k.ask("a", "service=web&responses=30&work=9&offered=18")
+		k.ask("a", "service=web&open=0&responses=30&work=9&offered=18")
 		for _, want := range []string{"responses=40.000 busy=1.000 offered=2.000", "responses=10.000 busy=0.250 offered=0.500"} {
-			if got := k.ask("b", "service=web&responses=10&work=3&offered=6"); got != "200 full=no "+want+"\n" {
+			if got := k.ask("b", "service=web&open=0&responses=10&work=3&offered=6"); got != "200 full=no "+want+"\n" {
 				t.Errorf("got %q, want %q", got, want)
 			}
 			time.Sleep(2 * loadMaxAge)
@@ -109,9 +109,39 @@ func TestRecentLoadsOfAllHostsAddUp(t *testing.T) {
 	})
 }
 
+func TestQueueOfOtherCallersIsNoEvidence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster()
+		for _, step := range []struct {
+			what string
+			// waiting is per instance, and the open requests are per host.
+			waiting, openOnA, openOnB int
+			want                      string
+		}{
+			{"the clients have left", 0, 0, 0, "queue"},
+			{"health checks", 1, 0, 0, "queue"},
+			{"another host's requests", 20, 2, 70, "queue"},
+			{"a queue that has grown since the hosts have counted", 30, 30, 30, "queue"},
+			{"a batch job", 8, 2, 2, "no"},
+			{"a batch job and the released visitors", 20, 20, 20, "no"},
+			{"only visitors", 10, 20, 20, "queue"},
+		} {
+			for id := range k.found {
+				k.found[id] = sample.Saturation{Queued: true, Waiting: step.waiting}
+			}
+			const query = "service=web&responses=0&work=0&offered=0&open="
+			k.ask("b", fmt.Sprint(query, step.openOnB))
+			if got := k.ask("a", fmt.Sprint(query, step.openOnA)); !strings.HasPrefix(got, "200 full="+step.want) {
+				t.Errorf("%s: got %q, want %s", step.what, got, step.want)
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+	})
+}
+
 func TestBadQueriesAreRejected(t *testing.T) {
 	k := newCluster()
-	for _, query := range []string{"", "service=other&responses=0&work=0&offered=0", "service=web&responses=NaN&work=0&offered=0", "service=web"} {
+	for _, query := range []string{"", "service=other&responses=0&work=0&offered=0", "service=web&open=0&responses=NaN&work=0&offered=0", "service=web"} {
 		if got := k.ask("a", query); !strings.HasPrefix(got, "400") {
 			t.Errorf("%q: got %q", query, got)
 		}

@@ -34,14 +34,18 @@ func (g *Gauge) respond(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "no instance was measured", http.StatusServiceUnavailable)
 		return
 	}
+	if g.isForeign(s.Name, reading) {
+		reading.Queued, reading.Full = 0, 0
+	}
 	fmt.Fprintln(w, describe(reading, declaredWorkers(s)*float64(len(serving(c, s.Name)))))
 }
 
 func parseLoad(query url.Values) (load peer.SiteLoad, err error) {
-	for name, to := range map[string]*float64{"responses": &load.Responses, "work": &load.Work, "offered": &load.Offered} {
+	fields := map[string]*float64{"responses": &load.Responses, "work": &load.Work, "offered": &load.Offered, "open": &load.Open}
+	for name, to := range fields {
 		*to, err = strconv.ParseFloat(query.Get(name), 64)
 		if err != nil || math.IsNaN(*to) || math.IsInf(*to, 0) || *to < 0 {
-			return load, fmt.Errorf("%s is not a rate", name)
+			return load, fmt.Errorf("%s is not a rate or count", name)
 		}
 	}
 	return load, nil
