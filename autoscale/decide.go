@@ -48,11 +48,10 @@ type evaluation struct {
 	d Decision
 	h history
 	// out and in are the sums over the newest scale-out and scale-in windows.
-	out, in  sums
-	queues   queues
-	capacity capacity
-	demand   demand
-	// throughput is known only to the model.
+	out, in    sums
+	queues     queues
+	capacity   capacity
+	demand     demand
 	throughput throughput
 	// byMemory is the usage in cores at which memory limits an instance, or 0.
 	byMemory float64
@@ -99,9 +98,7 @@ func consider(input Input) evaluation {
 		c.h.frames = c.h.last(input.Policy.Span())
 		c.queues = queuesOf(c.h)
 		c.capacity, c.demand = c.queues.capacity(c.UsableCores, c.OfHost[CPU]), c.queues.demand(c.TimeToServe)
-		if c.modeled {
-			c.throughput = c.queues.throughput(c.UsableRequests)
-		}
+		c.throughput = c.queues.throughput(c.UsableRequests)
 		if c.modeled && !c.OfHost[Memory] {
 			c.byMemory = c.h.byMemory()
 		}
@@ -182,11 +179,25 @@ func (c *evaluation) votesOut() (votes []vote) {
 			votes = append(votes, v)
 		}
 	}
+	if v, waits := c.queueOut(); waits && !slices.ContainsFunc(votes, func(v vote) bool { return v.wanted > c.Desired }) {
+		votes = append(votes, v)
+	}
 	if n := c.testCount(); n > min(c.Ready, c.Desired) {
 		formula := fmt.Sprintf("%d + 1 = %d", n-1, n)
 		votes = append(votes, vote{wanted: n, stood: n, metric: byTest, formula: formula, futile: c.futileFor(CPU)})
 	}
 	return votes
+}
+
+// queueOut returns the model's vote for a service with thresholds whose requests wait, because its instances can
+// be full below any threshold.
+func (c *evaluation) queueOut() (v vote, waits bool) {
+	from, last := c.capacity.queueFrom, len(c.queues.frames)-1
+	if c.modeled || from < 0 || !(c.lasting() || c.queues.isSurge(from, last)) {
+		return v, false
+	}
+	v = c.modelOut()
+	return v, v.wanted > min(c.Ready, c.Desired)
 }
 
 // testCount returns Frame.TestCount if that has been set for the time that a scale-out requires, and otherwise 0.
@@ -204,11 +215,14 @@ func (c *evaluation) shrink() {
 	var v vote
 	if c.modeled {
 		v = c.modelIn()
+	} else if c.throughput.usable > 0 {
+		// The thresholds alone would bring back the queue that has shown this capacity.
+		v = c.inByRequests()
 	}
 	switch {
 	case c.modeled && (c.d.Blind || c.queues.turnedBlind()):
 		c.d.hold(ReasonMetricsMissing)
-	case c.modeled && v.wanted >= c.Desired && c.Desired > c.min:
+	case v.wanted >= c.Desired && c.Desired > c.min:
 		c.d.Metric = v.metric
 		c.d.Formula = v.formula
 		c.d.Arriving = v.arriving
@@ -247,7 +261,7 @@ func (c *evaluation) shrinkByThresholds(model vote) {
 // diagnose replaces the reason if more instances do not help.
 func (c *evaluation) diagnose() {
 	switch {
-	case !c.modeled && c.bands == Bands{}:
+	case !c.modeled && c.bands == Bands{} && c.d.Metric != ByModel:
 		c.d.Reason, c.d.Metric, c.d.Until = ReasonMemoryNotShared, Memory.String(), time.Time{}
 	case c.d.Changes() || !c.modeled || c.d.Reason == ReasonHostFull:
 	case c.futileFor(CPU) == ReasonBottleneck:

@@ -139,7 +139,7 @@ type Record struct {
 
 // Algorithm identifies the rules of Decide. It is incremented whenever the same
 // input can lead to a different decision.
-const Algorithm = 6
+const Algorithm = 7
 
 // Replay recomputes the decision of r. If r.Algorithm equals Algorithm, the
 // result equals r.Decision.

@@ -35,7 +35,9 @@
 // The load is averaged instead of the utilization, so that a change of the count
 // within a window does not distort the mean. One metric above its upper threshold
 // is enough to scale out, and the largest wanted count wins. All metrics, and the
-// model if it applies, must agree to scale in.
+// model if it applies, must agree to scale in. While requests wait and no
+// threshold calls for more instances, the model does. The throughput that such a
+// queue has shown then limits scaling in.
 //
 // # Windows
 //

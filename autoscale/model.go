@@ -178,6 +178,14 @@ func (c *evaluation) inBy(s scale) (v vote, high float64) {
 	return v, high
 }
 
+// inByRequests returns the count that a known throughput needs for the scale-in period.
+func (c *evaluation) inByRequests() vote {
+	v, _ := c.inBy(c.byRequests())
+	v.formula += fmt.Sprintf(" = %d", v.wanted)
+	v.stood = v.wanted + c.unready()
+	return v
+}
+
 // approach keeps a scale-in from giving an instance much more than it has handled, because it may be full anywhere
 // above that. One request at a time is safe if its memory is ample. high is the load in cores.
 func (c *evaluation) approach(v vote, high float64) vote {

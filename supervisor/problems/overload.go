@@ -91,9 +91,6 @@ func overloadLimit(v View, name string) (limit, hint string) {
 		return "more instances did not serve more requests", "check its database and the services that it calls"
 	case d.Reason == autoscale.ReasonAtMax || scale.Desired >= s.Autoscale.Max:
 		return fmt.Sprintf("x-autoscale.max limits it to %d", scale.Desired), "raise x-autoscale.max"
-	case !s.Autoscale.Automatic() && d.Wanted <= d.From:
-		return "it is below the thresholds in x-autoscale, which ignore waiting requests",
-			"remove the thresholds, or add in_flight with the number of its workers"
 	}
 	return "its scaling policy has not added instances", "supervisord why " + name + " explains the count"
 }

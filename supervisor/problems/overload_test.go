@@ -4,18 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
-
-func TestOverloadNamesThresholdsThatAddNoInstance(t *testing.T) {
-	c := state.New()
-	policy := &autoscale.Policy{Min: 1, Max: 9, Bands: autoscale.Bands{autoscale.CPU: {Above: 0.7, Below: 0.3}}}
-	c.Spec.Services = map[string]state.Service{"web": {Name: "web", Autoscale: policy}}
-	if limit, hint := overloadLimit(View{Cluster: c}, "web"); !strings.Contains(limit, "thresholds") || !strings.Contains(hint, "in_flight") {
-		t.Errorf("got %q and %q", limit, hint)
-	}
-}
 
 func TestOverloadNamesWhatIsHeld(t *testing.T) {
 	for want, o := range map[string]Overload{
