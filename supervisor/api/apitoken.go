@@ -24,7 +24,7 @@ type Identity struct {
 	// Kind is "anonymous", "socket", "token-file", "token" or "session".
 	Kind    string    `json:"kind"`
 	Expires time.Time `json:"expires,omitzero"`
-	// RequireToken reports whether anonymous callers are denied the status too.
+	// RequireToken reports whether this caller needs a token for the status too.
 	RequireToken bool `json:"require_token"`
 	// Rejected is the reason why the credential that was sent does not work.
 	Rejected string `json:"rejected,omitempty"`
@@ -111,7 +111,7 @@ func (s *server) whoami(r *http.Request) (any, error) {
 		return nil, c.denied
 	}
 	id := Identity{
-		Name: c.name, Role: string(c.role), Kind: c.kind, Expires: c.expires, RequireToken: s.RequireToken, Projects: c.projects,
+		Name: c.name, Role: string(c.role), Kind: c.kind, Expires: c.expires, RequireToken: s.requiresToken(r), Projects: c.projects,
 	}
 	if c.role == "" {
 		id.Role = "none"

@@ -82,6 +82,7 @@ func TestPermissionMatrix(t *testing.T) {
 		trusted bool
 		token   string
 		header  []string
+		allow   []string
 		read    int
 		logs    int
 		change  int
@@ -106,20 +107,25 @@ func TestPermissionMatrix(t *testing.T) {
 		{name: "a name that begins like ours", token: token, header: []string{"Host", "localhost.evil.example"}, read: 421, logs: 421, change: 421, says: "Host header"},
 		{name: "localhost", token: token, header: []string{"Host", "LocalHost:9370"}, read: 200, logs: 403, change: 403},
 		{name: "an IPv6 address", token: token, header: []string{"Host", "[::1]:9370"}, read: 200, logs: 403, change: 403},
-		{name: "a name it was told of", token: token, header: []string{"Host", "alpha.example:9370"}, read: 200, logs: 403, change: 403},
+		{name: "a name it was told of", token: token, header: []string{"Host", "alpha.example:9370"}, allow: []string{"alpha.example"}, read: 403, logs: 403, change: 403},
 		{name: "no name", token: token, header: []string{"Host", ""}, read: 421, logs: 421, change: 421},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := handler(apitest.Example(), func(o *api.Options) {
-				o.Trusted, o.Token, o.Hosts = c.trusted, c.token, []string{"alpha.example"}
+				o.Trusted, o.Token, o.Hosts = c.trusted, c.token, c.allow
 			})
+			// The web UI's files are public, so that a browser can sign in.
+			page := c.read
+			if page == http.StatusForbidden {
+				page = http.StatusOK
+			}
 			for _, try := range []struct {
 				method, path, body string
 				want               int
 			}{
 				{http.MethodGet, "/v1/status", "", c.read},
 				{http.MethodGet, "/metrics", "", c.read},
-				{http.MethodGet, "/", "", c.read},
+				{http.MethodGet, "/", "", page},
 				{http.MethodGet, "/v1/logs/backend", "", c.logs},
 				{http.MethodGet, "/v1/services/backend/top", "", c.logs},
 				{http.MethodPost, scaleBackend, `{"count": 7}`, c.change},

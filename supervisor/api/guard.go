@@ -120,6 +120,24 @@ func local(remote string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
+// requiresToken reports whether a request needs a token even for the status. Only callers on this host do not.
+func (s *server) requiresToken(r *http.Request) bool {
+	if s.Trusted {
+		return s.RequireToken
+	}
+	// Hosts shows that there is a proxy, which may pass on any Host header and add no header of its own.
+	return s.RequireToken || len(s.Hosts) > 0 || !local(r.RemoteAddr) || isProxied(r)
+}
+
+// isProxied reports whether a request from a loopback address shows signs of a proxy. By default, nginx sends
+// none of the headers, but uses HTTP/1.0.
+func isProxied(r *http.Request) bool {
+	host := strings.Trim(addressOf(r.Host), "[]")
+	isNamedLocal := strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") || local(host)
+	forwarding := []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP"}
+	return !isNamedLocal || !r.ProtoAtLeast(1, 1) || slices.ContainsFunc(forwarding, func(name string) bool { return r.Header.Get(name) != "" })
+}
+
 // equal compares two strings in constant time, even if their lengths differ.
 func equal(a, b string) bool {
 	x := sha256.Sum256([]byte(a))

@@ -18,7 +18,7 @@ type Options struct {
 	// Token has the admin role, in addition to the API tokens in the state.
 	// Callers send it as "Authorization: Bearer TOKEN". It may be empty.
 	Token string
-	// RequireToken denies anonymous callers the status and the metrics too.
+	// RequireToken denies anonymous callers the status and the metrics even if they are on this host.
 	RequireToken bool
 	// IdentifyUsers records changes on a Trusted handler under the user of the
 	// socket, instead of the name that the request claims. It requires Serve.

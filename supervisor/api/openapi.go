@@ -132,7 +132,7 @@ func (p permission) describe() (role, description string, security []map[string]
 	case needsNothing:
 		return "none", "Requires no token.", []map[string][]string{anonymous, token}
 	case needsView:
-		return "view", "Requires no token, or the read role if the daemon runs with --require-token.", []map[string][]string{anonymous, token}
+		return "view", "Requires the read role, except from the host itself if the daemon runs without --require-token and --allow-host.", []map[string][]string{anonymous, token}
 	case needsRead:
 		role = "read"
 	case needsRehearse:

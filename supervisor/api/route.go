@@ -44,7 +44,7 @@ type permission int
 const (
 	// needsNothing admits everyone.
 	needsNothing permission = iota + 1
-	// needsView admits everyone, unless reads require a token.
+	// needsView admits local callers without a token; see requiresToken.
 	needsView
 	needsRead
 	// needsRehearse also admits the rehearse role, which has no other permission.
@@ -163,7 +163,7 @@ func (s *server) admit(rt route, r *http.Request) error {
 
 // may reports whether the caller of a request has a permission.
 func (s *server) may(r *http.Request, p permission) bool {
-	return p == needsNothing || (p == needsView && !s.RequireToken) || callerOf(r).has(p)
+	return p == needsNothing || (p == needsView && !s.requiresToken(r)) || callerOf(r).has(p)
 }
 
 // denial returns the error for a caller that lacks a permission.

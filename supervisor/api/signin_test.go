@@ -61,7 +61,7 @@ func TestHostHeaderValidation(t *testing.T) {
 		"alpha:9370": http.StatusOK, "Status.Example.com": http.StatusOK,
 		"beta:9370": http.StatusMisdirectedRequest, "evil.example.com": http.StatusMisdirectedRequest,
 	} {
-		w := ask(h, http.MethodGet, "/v1/status", "", "Host", host)
+		w := ask(h, http.MethodGet, "/v1/whoami", "", "Host", host)
 		if w.Code != want {
 			t.Errorf("%s: %d, want %d", host, w.Code, want)
 		}

@@ -70,7 +70,7 @@ give no access to the hosts.`,
 		})
 	}, func(s console.Screen, t api.AccessToken) {
 		if t.Projects != "" {
-			fmt.Fprintln(e.Err, "note: unless the daemons run with --require-token, reading the status of any project needs no token")
+			fmt.Fprintln(e.Err, "note: unless the daemons run with --require-token, the hosts' local users can read the status of any project without a token")
 		}
 		s.Printf("%s\n", t.Token)
 		fmt.Fprintf(e.Err, "token %s has the %s role and expires at %s; it is not shown again\n", t.Name, t.Role, console.Stamp(t.Expires))

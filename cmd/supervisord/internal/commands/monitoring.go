@@ -79,6 +79,9 @@ source that scrapes supervisord.`,
 	}
 }
 
+// defaultCredentials is the path of the token that Prometheus needs unless it scrapes a loopback address.
+const defaultCredentials = "/etc/prometheus/supervisord-token"
+
 func scrapeConfig(e cli.Env) *cobra.Command {
 	s := scrape{}
 	c := &cobra.Command{
@@ -104,6 +107,10 @@ can reach (run --listen).`,
 				if onLoopback(status.URL) && !loopbackOnly(status.Hosts) {
 					fmt.Fprintf(e.Err, "supervisord: warning: %s listens only on %s; set SUPERVISORD_LISTEN to its address on each permanent host\n", status.Host, status.URL)
 				}
+				if s.credentials == "" && !onLoopback(status.URL) {
+					s.credentials = defaultCredentials
+					fmt.Fprintf(e.Err, "Save a token with the read role as %s; see supervisord api-token create.\n", s.credentials)
+				}
 				_, err = io.WriteString(e.Out, s.of(status).config(status.Hosts))
 				return err
 			})
@@ -111,6 +118,6 @@ can reach (run --listen).`,
 	}
 	c.Flags().IntVar(&s.port, "port", 0, "API port of the daemons (default: this host's)")
 	c.Flags().StringVar(&s.ca, "ca-file", "/etc/prometheus/supervisord-ca.pem", "path to a copy of api-ca.pem on the Prometheus server; empty for the system's CAs")
-	c.Flags().StringVar(&s.credentials, "credentials-file", "", "path to an API token on the Prometheus server, if the daemons require one")
+	c.Flags().StringVar(&s.credentials, "credentials-file", "", "path to an API token on the Prometheus server (default "+defaultCredentials+", unless the API is on loopback)")
 	return c
 }

@@ -41,10 +41,10 @@ func (f *runFlags) register(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&o.ProjectSubnets, "project-subnets", o.ProjectSubnets, "IPv4 ranges from which each network of a side project gets a /24")
 	fs.BoolVar(&o.WAN, "wan", false, "use longer timeouts for high-latency links between hosts; set it on every host")
 	fs.StringVar(&o.Listen, "listen", o.Listen, "TCP address of the API and web UI; empty to disable")
-	fs.StringSliceVar(&o.AllowHosts, "allow-host", nil, "additional hostnames for the API and web UI, for example behind a proxy")
+	fs.StringSliceVar(&o.AllowHosts, "allow-host", nil, "additional hostnames for the API and web UI, for example behind a proxy; implies --require-token")
 	fs.BoolVar(&o.CombinedMetrics, "combined-metrics", false, "also serve the metrics of /metrics/cluster on /metrics")
 	fs.StringVar(&f.tokenFile, "token-file", "", "file containing a token with the admin role; must be readable only by its owner")
-	fs.BoolVar(&o.RequireToken, "require-token", false, "require a token for the status and metrics too; recommended if --listen is not loopback")
+	fs.BoolVar(&o.RequireToken, "require-token", false, "require a token for the status and metrics from callers on this host too")
 	fs.StringVar(&o.TLSCert, "tls-cert", "", "certificate chain file for the API's TCP address, reloaded when it changes (default: issued by the cluster CA if --listen is not loopback)")
 	fs.StringVar(&o.TLSKey, "tls-key", "", "private key file for --tls-cert")
 	fs.StringVar(&o.Docker, "docker-host", "", "address of the container engine (default: DOCKER_HOST, or the default socket)")
@@ -123,7 +123,7 @@ func Run(e cli.Env) *cobra.Command {
 exits and leaves containers and nginx running. It resumes managing them the next
 time it starts.`,
 		Example: `  supervisord run
-  supervisord run --listen 10.0.0.11:9370 --require-token`,
+  supervisord run --listen 10.0.0.11:9370`,
 		Args: cli.Want(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.complete(e); err != nil {

@@ -22,9 +22,10 @@ func Page(e cli.Env) *cobra.Command {
 		Short: "Print a sign-in link for the web UI",
 		Long: `Print a sign-in link for the web UI.
 
-Anyone who can reach the web UI can view it, unless the daemon runs with
---require-token. Signing in gives the browser your role for 12 hours, or until
-the daemon restarts. The link works once and expires after 10 minutes.`,
+Users of the host can view the web UI without signing in, unless the daemon runs
+with --require-token or --allow-host. Signing in gives the browser your role for
+12 hours, or until the daemon restarts. The link works once and expires after 10
+minutes.`,
 		Example: `  supervisord ui
   supervisord ui --sign-out`,
 		Args: cli.Want(),

@@ -59,8 +59,8 @@ const apiIntroduction = `# HTTP API reference
 This page is generated from the OpenAPI document that every host serves at ` + "`/v1/openapi.json`" + `. See [HTTP API](../api-clients.md)
 for authentication and examples.
 
-Each route names the least role that it requires. *view* needs no token, or any token if the daemon runs with
-` + "`--require-token`" + `. *none* never needs a token. Errors are returned as [exchange.Error](#exchangeerror).
+Each route names the least role that it requires. *view* needs any token, except from the host itself if the daemon runs
+without ` + "`--require-token` and `--allow-host`" + `. *none* never needs a token. Errors are returned as [exchange.Error](#exchangeerror).
 `
 
 // apiPage returns docs/reference/api.md.
