@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -57,7 +58,8 @@ the systemd unit, and replaces nginx's main configuration with one that includes
 the generated sites. The previous configuration is saved as
 ` + nginxOriginalConf + `. It also configures systemd to
 restart nginx if it fails. To upgrade, run install again: the daemon restarts,
-and containers and nginx keep running.
+and containers and nginx keep running. A main configuration that includes the
+generated sites is kept if you have edited it.
 
 With --no-nginx, your nginx configuration is not changed, and it is tested with
 the daemon's permissions. If nginx writes to paths that the unit does not allow,
@@ -188,8 +190,8 @@ func (i installation) write(path string, data []byte, mode fs.FileMode) error {
 	return nil
 }
 
-// nginx replaces nginx's main configuration, and restores the previous one if
-// nginx rejects it.
+// nginx replaces nginx's main configuration unless the operator has edited it, and
+// restores the previous one if nginx rejects the new one.
 func (i installation) nginx(ctx context.Context) error {
 	i.luaModule(ctx)
 	// Debian's unit does not restart nginx after it is killed.
@@ -205,13 +207,12 @@ func (i installation) nginx(ctx context.Context) error {
 		was = nil
 	case err != nil:
 		return err
-	default:
-		// Save the host's original configuration, not one written by an older
-		// supervisord.
-		if _, err := os.Stat(i.root + nginxOriginalConf); errors.Is(err, fs.ErrNotExist) {
-			if err := i.write(nginxOriginalConf, was, 0o644); err != nil {
-				return err
-			}
+	case isEdited(was):
+		i.say("kept %s, which you have edited; to regenerate it, delete it and run install again", i.root+nginxConf)
+		return i.allow(ctx)
+	case !slices.Contains(generatedConfs, fingerprint(was)):
+		if err := i.saveOriginal(was); err != nil {
+			return err
 		}
 	}
 	if err := i.write(nginxConf, base, 0o644); err != nil || i.root != "" {
@@ -224,6 +225,15 @@ func (i installation) nginx(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("nginx rejected supervisord's main configuration; the previous one is restored: %w", err), i.write(nginxConf, was, 0o644))
 	}
 	return command(ctx, "systemctl", "reload-or-restart", "nginx")
+}
+
+// saveOriginal saves a main configuration that supervisord has not written. It overwrites no earlier copy.
+func (i installation) saveOriginal(conf []byte) error {
+	path := nginxOriginalConf
+	for n := 2; exists(i.root + path); n++ {
+		path = fmt.Sprintf("%s.%d", nginxOriginalConf, n)
+	}
+	return i.write(path, conf, 0o644)
 }
 
 // withoutLua lists the features that need nginx's Lua module, and where to get it.

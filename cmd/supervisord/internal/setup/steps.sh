@@ -185,10 +185,6 @@ save_baseline() {
 remove_baseline() { rm -f $work/baseline.json; }
 
 install_daemon() {
-	# install saves only the first main file that it replaces, but the user may have tuned ours.
-	if [ ! -e $work/installing ] && grep -qs lbconfig.Base /etc/nginx/nginx.conf; then
-		cp -p /etc/nginx/nginx.conf /etc/nginx/nginx.conf.before-upgrade
-	fi
 	: >$work/installing
 	sync $work
 	if [ -n "$copy_state" ]; then
