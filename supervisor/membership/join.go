@@ -9,11 +9,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/hostaddr"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
@@ -116,6 +118,18 @@ func newMember(stateDir, host, advertise, address string, own func() (net.IP, er
 	}
 	id, err = raftstore.ServerID(stateDir)
 	return m, id, err
+}
+
+// checkPrivate returns an error if this host's own address or the member's, which has a port, is public.
+func checkPrivate(own, member string) error {
+	memberHost, _, _ := net.SplitHostPort(member)
+	for _, address := range []string{own, memberHost} {
+		if ip, err := netip.ParseAddr(address); err == nil && hostaddr.IsPublic(ip) {
+			return fmt.Errorf("%s is a public address, so requests between the hosts would cross the internet in plain text; "+
+				"use a private network, or supervisord setup, which builds a tunnel; if you trust that network, add --advertise %s", ip, own)
+		}
+	}
+	return nil
 }
 
 // advertised normalizes the operator's --advertise value to "IP:port".
@@ -236,6 +250,11 @@ func Join(ctx context.Context, o JoinOptions) (Joined, error) {
 	m, id, err := newMember(o.StateDir, o.Host, o.Advertise, o.Address, func() (net.IP, error) { return localIPFor(ctx, o.To) })
 	if err != nil {
 		return Joined{}, err
+	}
+	if o.Advertise == "" && o.Address == "" {
+		if err := checkPrivate(m.Address, o.To); err != nil {
+			return Joined{}, err
+		}
 	}
 	key, request, err := pki.NewRequest()
 	if err != nil {

@@ -51,10 +51,11 @@ echo 'server { server_name blog.example.com; }' >/etc/nginx/sites-enabled/blog`)
 	r.succeed("http://", "up", "--build")
 	r.expect(4, "context default is another cluster", "setup", "ssh://root@h2")
 
-	r.succeed("in plain text", setupAll("root")...)
+	r.succeed("runs on 3 hosts", setupAll("root", "--network", "0.0.0.0/0")...)
 	r.awaitInstances(r.Hosts, "code-1")
 	r.expectClosed()
 	r.succeed("plain text", "status")
+	r.expect(1, "add --wireguard to encrypt them", "setup")
 	if r.readableRequests() == 0 {
 		t.Fatal("the capture misses the requests between hosts")
 	}
@@ -85,7 +86,7 @@ echo 'server { server_name blog.example.com; }' >/etc/nginx/sites-enabled/blog`)
 func TestSetupInterrupted(t *testing.T) {
 	testenv.Release(t)
 	r := rent(t)
-	args := setupAll("deploy", "--wireguard")
+	args := setupAll("deploy")
 	var plan struct {
 		Steps []struct{ Host, Action, Summary string }
 	}

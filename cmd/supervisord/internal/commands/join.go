@@ -41,7 +41,10 @@ token on the command line is briefly visible to other users of this host; use
 file.
 
 If the daemon is running but has never had a compose file, join sets its state
-aside. A host that has run a project is rejected.`,
+aside. A host that has run a project is rejected.
+
+Requests between hosts are not encrypted, so join rejects public addresses
+unless you name this host's address with --advertise.`,
 		Example: `  supervisord join 10.0.0.11:7946 --token SVD1...
   supervisord join 10.0.0.11:7946 --join-token-file token.txt`,
 		Args: cli.Want("ADDRESS"),

@@ -37,8 +37,8 @@ func setupCommand(e cli.Env) *cobra.Command {
 		Long: `setup turns Debian or Ubuntu servers into a cluster. It logs in as root or uses
 sudo, and checks every host before it changes any. It installs Docker, nginx and
 this version of supervisord, opens the ports in ufw or firewalld, and joins the
-hosts on their private network if they have one. Finally, it connects to port 80
-of each host.
+hosts on their private network, or through WireGuard if they have none. Finally,
+it connects to port 80 of each host.
 
 To add a host, list it with the others. Hosts with an older version are upgraded
 one at a time, and setup stops at the first host that is not healthy. After a
@@ -55,7 +55,7 @@ setup uses the hosts of that context.`,
 	f := &setupFlags{Printer: cli.NewPrinter(e, c)}
 	c.RunE = func(cmd *cobra.Command, urls []string) error { return f.run(cmd.Context(), urls) }
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the checks and the plan, and change nothing")
-	c.Flags().BoolVar(&f.wireguard, "wireguard", false, "connect the hosts through WireGuard")
+	c.Flags().BoolVar(&f.wireguard, "wireguard", false, "connect the hosts through WireGuard even if they share a network")
 	c.Flags().StringVar(&f.network, "network", "", "subnet of the hosts' cluster addresses, such as 10.0.0.0/24")
 	c.Flags().StringVar(&f.from, "from", "", "directory with the files of make release, or a Linux binary, for hosts that cannot run this binary")
 	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "replace nginx's sites, or another build of this version, without asking")

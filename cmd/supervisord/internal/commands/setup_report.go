@@ -55,9 +55,6 @@ func setupReportOf(plan *setup.Plan, context string) setupReport {
 	for _, s := range plan.Steps {
 		r.Steps = append(r.Steps, setupStep{Host: s.Host.Name, Action: s.Action, Summary: plan.Describe(s), Caution: plan.Caution(s)})
 	}
-	if plan.Public() {
-		r.Warnings = append(r.Warnings, "requests between the hosts cross a public network in plain text; to encrypt them, add --wireguard")
-	}
 	if names := plan.Outdated(); len(names) > 0 {
 		r.Warnings = append(r.Warnings, "another version remains on "+strings.Join(names, ", ")+
 			"; list permanent hosts too, and replace pool hosts with supervisord hosts drain")

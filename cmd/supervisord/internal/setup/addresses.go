@@ -25,13 +25,37 @@ func (p *Plan) assignAddresses() {
 			p.assign(h, h.addressIn(p.Network), "in "+p.Network.String())
 		}
 	default:
-		first := p.firstAddress()
-		p.assign(p.First, first, "with a default route")
-		for _, h := range p.Hosts {
-			if h != p.First && first.IsValid() {
-				p.assign(h, cmp.Or(h.Advertise.Addr(), p.addressNear(h, first)), fmt.Sprintf("on the network of %s (%s)", p.First.Name, first))
-			}
+		p.assignShared()
+		p.avoidPlainText()
+	}
+}
+
+// assignShared assigns the addresses on the first host's network.
+func (p *Plan) assignShared() {
+	first := p.firstAddress()
+	p.assign(p.First, first, "with a default route")
+	for _, h := range p.Hosts {
+		if h != p.First && first.IsValid() {
+			p.assign(h, cmp.Or(h.Advertise.Addr(), p.addressNear(h, first)), fmt.Sprintf("on the network of %s (%s)", p.First.Name, first))
 		}
+	}
+}
+
+// avoidPlainText builds the tunnel if the hosts share no private network. A cluster that already has several
+// hosts moves only at the user's request, because that replaces its instances and needs another open port.
+func (p *Plan) avoidPlainText() {
+	isCluster := len(p.where(func(h *Host) bool { return h.Advertise.IsValid() }))+len(p.Unlisted) > 1
+	allPublic := !slices.ContainsFunc(p.Hosts, func(h *Host) bool { return !hostaddr.IsPublic(h.Outbound) })
+	shareNoNetwork := len(p.Failures) > 0 && allPublic
+	switch {
+	case isCluster && p.isPublic():
+		everything := netip.PrefixFrom(p.Addresses[p.First].Addr(), 0).Masked()
+		p.fail(p.First, "requests between the hosts cross a public network in plain text", "add --wireguard to encrypt them, "+
+			"or --network CIDR to move to a private network; if you trust that network, add --network "+everything.String())
+	case !isCluster && (shareNoNetwork || p.isPublic()):
+		p.WireGuard, p.Failures = true, nil
+		clear(p.Addresses)
+		p.assignTunnel()
 	}
 }
 
@@ -68,13 +92,20 @@ func (f *Facts) network() hostaddr.Host {
 	return h
 }
 
-func (f *Facts) addressIn(network netip.Prefix) (found netip.Addr) {
+// addressIn prefers the host's cluster address, and then that of its default route.
+func (f *Facts) addressIn(network netip.Prefix) netip.Addr {
+	var found []netip.Addr
 	for _, a := range f.Addresses {
-		if ip := a.Prefix.Addr(); network.Contains(ip) && (!found.IsValid() || ip == f.Advertise.Addr()) {
-			found = ip
+		if network.Contains(a.Prefix.Addr()) {
+			found = append(found, a.Prefix.Addr())
 		}
 	}
-	return found
+	for _, ip := range append([]netip.Addr{f.Advertise.Addr(), f.Outbound}, found...) {
+		if slices.Contains(found, ip) {
+			return ip
+		}
+	}
+	return netip.Addr{}
 }
 
 // addressNear returns the address of h that most likely shares a network with the first host's address.
@@ -106,8 +137,8 @@ func (p *Plan) peersOf(h *Host) (peers []netip.AddrPort) {
 	return peers
 }
 
-// Public reports whether requests between the hosts cross a public network.
-func (p *Plan) Public() bool {
+// isPublic reports whether requests between the hosts cross a public network.
+func (p *Plan) isPublic() bool {
 	return len(p.Hosts) > 1 && slices.ContainsFunc(p.Hosts, func(h *Host) bool {
 		return hostaddr.IsPublic(p.Addresses[h].Addr())
 	})

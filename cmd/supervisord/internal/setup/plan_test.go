@@ -29,11 +29,11 @@ func bare(count int) (hosts []*Host) {
 	return hosts
 }
 
-// form makes hosts a cluster on their public addresses, which the first host leads.
+// form makes hosts a cluster on their private addresses, which the first host leads.
 func form(hosts []*Host, version string) []*Host {
 	var members []api.Host
 	for _, h := range hosts {
-		h.Advertise = netip.AddrPortFrom(h.Outbound, 7946)
+		h.Advertise = netip.AddrPortFrom(h.Addresses[3].Prefix.Addr(), 7946)
 		members = append(members, api.Host{Name: h.Name, Peer: h.Advertise.String(), Version: version, State: api.HostReady})
 	}
 	for n, h := range hosts {
@@ -42,6 +42,20 @@ func form(hosts []*Host, version string) []*Host {
 		h.HasProject = true
 		h.Status = &api.Status{Host: h.Name, Version: version, Connected: true, Hosts: members, Raft: api.Raft{IsLeader: n == 0}}
 	}
+	return hosts
+}
+
+// exposed moves a cluster to its public addresses.
+func exposed(hosts []*Host) []*Host {
+	for _, h := range hosts {
+		h.Advertise = netip.AddrPortFrom(h.Outbound, 7946)
+	}
+	return hosts
+}
+
+// behindNAT leaves the first host only its address on the private network.
+func behindNAT(hosts []*Host) []*Host {
+	hosts[0].Outbound = hosts[0].Addresses[3].Prefix.Addr()
 	return hosts
 }
 
@@ -68,10 +82,19 @@ func TestPlans(t *testing.T) {
 		"one host":        {1, func(_ []*Host, o *Options) { o.WireGuard = true }, "install h1"},
 		"private network": {2, func([]*Host, *Options) {}, "install h1, install h2, advertise 10.0.0.1, join 10.0.0.2"},
 		"one host lacks the private network": {
-			2, func(h []*Host, _ *Options) { h[1].Addresses = h[1].Addresses[:3] }, "install h1, install h2, advertise 203.0.113.1, join 203.0.113.2",
+			2, func(h []*Host, _ *Options) { h[1].Addresses = h[1].Addresses[:3] }, "install h1, install h2, advertise 10.79.46.1, join 10.79.46.2",
 		},
+		"separate private networks": {2, func(h []*Host, _ *Options) {
+			h[1].Addresses[3].Prefix = netip.MustParsePrefix("192.168.0.2/24")
+		}, "install h1, install h2, advertise 10.79.46.1, join 10.79.46.2"},
+		"a public network that the user has selected": {2, func(_ []*Host, o *Options) {
+			o.Network = netip.MustParsePrefix("0.0.0.0/0")
+		}, "install h1, install h2, advertise 203.0.113.1, join 203.0.113.2"},
+		"a single host on a public address grows": {2, func(h []*Host, _ *Options) {
+			form(h[:1], current)[0].Advertise = netip.MustParseAddrPort("203.0.113.1:7946")
+		}, "install h2, advertise 10.79.46.1, join 10.79.46.2"},
 		"nothing to do":          {3, func(h []*Host, _ *Options) { form(h, current) }, ""},
-		"new host listed first":  {3, func(h []*Host, _ *Options) { form(h[1:], current) }, "install h1, join 203.0.113.1"},
+		"new host listed first":  {3, func(h []*Host, _ *Options) { form(h[1:], current) }, "install h1, join 10.0.0.1"},
 		"leader last":            {3, func(h []*Host, _ *Options) { form(h, "0.9.0") }, "upgrade h2, upgrade h3, upgrade h1"},
 		"version without number": {1, func(h []*Host, _ *Options) { form(h, "94040741") }, "upgrade h1"},
 		"unhealthy host first":   {3, func(h []*Host, _ *Options) { form(h, "0.9.0")[2].Status.Connected = false }, "upgrade h3, upgrade h2, upgrade h1"},
@@ -79,7 +102,7 @@ func TestPlans(t *testing.T) {
 		"binary without restart": {2, func(h []*Host, _ *Options) { form(h, current)[1].Status.Version = "0.9.0" }, "upgrade h2"},
 		"Lua was not installed":  {2, func(h []*Host, _ *Options) { form(h, current)[1].LuaAvailable = true }, "upgrade h2"},
 		"move to a private network": {2, func(h []*Host, o *Options) {
-			form(h, current)
+			exposed(form(h, current))
 			o.Network = netip.MustParsePrefix("10.0.0.0/24")
 		}, "advertise 10.0.0.2, advertise 10.0.0.1"},
 		"resume the move to a tunnel": {2, func(h []*Host, _ *Options) {
@@ -109,8 +132,8 @@ func TestFailedCheckPreventsAllSteps(t *testing.T) {
 		"another program":            func(h []*Host) { h[1].Foreign = "/usr/local/bin/supervisord" },
 		"newer than this client":     func(h []*Host) { h[1].Version = "v1.0.0-rc.1" },
 		"another cluster":            func(h []*Host) { form(h, current)[1].Cluster = "c2" },
-		"also has the address":       func(h []*Host) { h[1].Addresses[3] = h[0].Addresses[3] },
-		"no address on the network":  func(h []*Host) { h[1].Addresses[3].Prefix = netip.MustParsePrefix("192.168.0.2/24") },
+		"also has the address":       func(h []*Host) { behindNAT(h)[1].Addresses[3] = h[0].Addresses[3] },
+		"no address on the network":  func(h []*Host) { behindNAT(h)[1].Addresses[3].Prefix = netip.MustParsePrefix("192.168.0.2/24") },
 		"another host named h2":      func(h []*Host) { form([]*Host{h[0], bare(2)[1]}, current) },
 	} {
 		hosts := bare(2)
@@ -118,6 +141,20 @@ func TestFailedCheckPreventsAllSteps(t *testing.T) {
 		p := Decide(hosts, Options{Version: current})
 		if text := fmt.Sprint(p.Failures); len(p.Steps) > 0 || !strings.HasPrefix(text, "[ssh://h2: ") || !strings.Contains(text, want) {
 			t.Errorf("%d steps and failures %s, want %q", len(p.Steps), text, want)
+		}
+	}
+}
+
+func TestPlainTextClusterNeedsAChoice(t *testing.T) {
+	for want, o := range map[string]Options{
+		"":                       {},
+		"upgrade h2, upgrade h1": {Network: netip.MustParsePrefix("0.0.0.0/0")},
+		"upgrade h2, upgrade h1, advertise 10.79.46.2, advertise 10.79.46.1": {WireGuard: true},
+	} {
+		o.Version = current
+		p := Decide(exposed(form(bare(2), "0.9.0")), o)
+		if disruptions(p) != want || strings.Contains(fmt.Sprint(p.Failures), "plain text") != (want == "") {
+			t.Errorf("%+v: steps %q, failures %v, want %q", o, disruptions(p), p.Failures, want)
 		}
 	}
 }
@@ -130,7 +167,7 @@ func TestOnlyALostHostMayBeUnlistedWhenAHostJoins(t *testing.T) {
 		t.Errorf("failures: %v", p.Failures)
 	}
 	all[0].Status.Hosts[2].State = api.HostLost
-	if p := Decide(listed, Options{Version: current}); disruptions(p) != "install h4, join 203.0.113.4" {
+	if p := Decide(listed, Options{Version: current}); disruptions(p) != "install h4, join 10.0.0.4" {
 		t.Errorf("steps %q, failures %v", disruptions(p), p.Failures)
 	}
 	if p := Decide(listed, Options{Version: "0.22.0"}); !strings.Contains(fmt.Sprint(p.Failures), "h3 is lost") {
@@ -177,7 +214,9 @@ func TestUnverifiedHostComesFirst(t *testing.T) {
 		hosts := form(bare(2), current)
 		hosts[0].baseline = baseline{}
 		o := Options{Version: current}
-		arrange(hosts, &o)
+		if arrange(hosts, &o); o.Network.IsValid() {
+			exposed(hosts)
+		}
 		if got := disruptions(Decide(hosts, o)); got != want {
 			t.Errorf("steps %q, want %q", got, want)
 		}
@@ -190,7 +229,7 @@ func TestOnlyInternetAddressesArePublic(t *testing.T) {
 		for n, h := range hosts {
 			h.Outbound = netip.MustParseAddr(fmt.Sprint(network, n+1))
 		}
-		if got := Decide(form(hosts, current), Options{Version: current}).Public(); got != want {
+		if got := len(Decide(exposed(form(hosts, current)), Options{Version: current}).Failures) > 0; got != want {
 			t.Errorf("%s0/24: got %t", network, got)
 		}
 	}
