@@ -23,6 +23,8 @@ const (
 	FirewallID = 12
 	SSHKeyID   = 13
 	SnapshotID = 14
+	// CreatedFirewallID is the ID of the one firewall that a client can create. It must have no rules.
+	CreatedFirewallID = 15
 )
 
 // Cloud is an http.Handler for one project, with the API under /v1. The zero value is ready to use.
@@ -55,7 +57,9 @@ type Cloud struct {
 	// deleted holds the servers that are gone.
 	deleted []*Server
 	lastID  int
-	actions []action
+	// firewall is the name of the created firewall, or "".
+	firewall string
+	actions  []action
 	// recovered is when the full rate limit is available again. Each request adds a second.
 	recovered time.Time
 }
@@ -125,12 +129,32 @@ func (c *Cloud) respond(header http.Header, r *http.Request) response {
 		return c.network(r, id)
 	case "GET locations":
 		return listLocations(r)
+	case "POST firewalls":
+		return c.createFirewall(r)
 	case "GET firewalls":
+		if c.firewall != "" && r.URL.Query().Get("name") == c.firewall {
+			return resource{"firewall", CreatedFirewallID, c.firewall}.get(r, id)
+		}
 		return resource{"firewall", FirewallID, "web"}.get(r, id)
 	case "GET ssh_keys":
 		return resource{"ssh_key", SSHKeyID, "admin"}.get(r, id)
 	}
 	return notFound()
+}
+
+func (c *Cloud) createFirewall(r *http.Request) response {
+	var order struct {
+		Name  string   `json:"name"`
+		Rules []object `json:"rules"`
+	}
+	switch err := json.NewDecoder(r.Body).Decode(&order); {
+	case err != nil || order.Name == "" || len(order.Rules) > 0:
+		return invalid("firewall")
+	case c.firewall != "":
+		return failure(http.StatusConflict, "uniqueness_error", "the name is already used")
+	}
+	c.firewall = order.Name
+	return response{status: http.StatusCreated, body: object{"firewall": object{"id": CreatedFirewallID, "name": order.Name}}}
 }
 
 // allow counts a request against the limit of 3,600 per hour.

@@ -181,7 +181,7 @@ func (o Order) invalidField() string {
 		return "networks"
 	case len(o.SSHKeys) > 0 && !slices.Equal(o.SSHKeys, []int{SSHKeyID}):
 		return "ssh_keys"
-	case len(o.Firewalls) > 0 && !slices.Equal(o.Firewalls, []Firewall{{FirewallID}}):
+	case len(o.Firewalls) > 0 && !slices.Equal(o.Firewalls, []Firewall{{FirewallID}}) && !slices.Equal(o.Firewalls, []Firewall{{CreatedFirewallID}}):
 		return "firewalls"
 	}
 	return ""

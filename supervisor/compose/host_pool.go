@@ -143,10 +143,6 @@ func readHetzner(r *report, p place, v *value) *state.Hetzner {
 			r.path(p.child(required.key), "missing", required.want)
 		}
 	}
-	if v.get("firewalls") == nil {
-		r.warn(p, "has no firewalls, so the sites, published ports and SSH of its servers are open to the internet; "+
-			"set firewalls: [] if that is intended")
-	}
 	adviseZones(r, p.child("locations"), h.Locations)
 	// A new host runs the leader's binary, so a fallback to another architecture could never join.
 	isARM := func(serverType string) bool { return strings.HasPrefix(serverType, "cax") }

@@ -117,11 +117,33 @@ func (p *Provider) newOrder(ctx context.Context, name string, userData []byte) (
 	if order.SSHKeys, err = resolve(ctx, "SSH key", p.api.SSHKey.Get, p.config.SSHKeys...); err != nil {
 		return order, err
 	}
-	firewalls, err := resolve(ctx, "firewall", p.api.Firewall.Get, p.config.Firewalls...)
+	firewalls, err := p.firewalls(ctx)
 	for _, f := range firewalls {
 		order.Firewalls = append(order.Firewalls, &hcloud.ServerCreateFirewall{Firewall: *f})
 	}
 	return order, err
+}
+
+// closedFirewall is the name of the firewall for pools that list none. It has no rules, so it drops all inbound
+// traffic on the public interface. Hetzner's firewalls do not apply to private networks.
+const closedFirewall = "supervisord-closed"
+
+// firewalls returns the firewalls of a new server. It creates closedFirewall if necessary.
+func (p *Provider) firewalls(ctx context.Context) ([]*hcloud.Firewall, error) {
+	if len(p.config.Firewalls) > 0 {
+		return resolve(ctx, "firewall", p.api.Firewall.Get, p.config.Firewalls...)
+	}
+	if found, _, err := p.api.Firewall.GetByName(ctx, closedFirewall); err != nil {
+		return nil, fmt.Errorf("look up firewall %q at Hetzner: %w", closedFirewall, err)
+	} else if found != nil {
+		return []*hcloud.Firewall{found}, nil
+	}
+	// A concurrent order, or a request whose response was lost, may have created it meanwhile.
+	_, _, err := p.api.Firewall.Create(ctx, hcloud.FirewallCreateOpts{Name: closedFirewall})
+	if err != nil && !hcloud.IsError(err, hcloud.ErrorCodeUniquenessError) {
+		return nil, fmt.Errorf("create firewall %q at Hetzner: %w", closedFirewall, err)
+	}
+	return resolve(ctx, "firewall", p.api.Firewall.Get, closedFirewall)
 }
 
 type resource interface {

@@ -87,6 +87,22 @@ func (r *rig) wantServers(want ...string) {
 	}
 }
 
+func TestServersWithoutFirewallsAreClosed(t *testing.T) {
+	for _, lose := range []string{"", "GET", "POST"} {
+		withRig(t, func(r *rig) {
+			r.provider.config.Firewalls, r.lose = nil, lose
+			r.want(r.create("m1"), "")
+			r.want(r.create("m2"), "")
+			r.wantServers("cx33 fsn1", "cx33 fsn1")
+			for _, s := range r.cloud.Servers() {
+				if !slices.Equal(s.Firewalls, []hetznertest.Firewall{{ID: hetznertest.CreatedFirewallID}}) {
+					r.Errorf("%s has the firewalls %v", s.Name, s.Firewalls)
+				}
+			}
+		})
+	}
+}
+
 func TestCreateAndDeleteAreRepeatable(t *testing.T) {
 	for _, lose := range []string{"", "GET", "POST", "DELETE"} {
 		withRig(t, func(r *rig) {
