@@ -193,6 +193,9 @@ func partsOf(whole Site, sites siteIndex, c Config, l listeners) []siteView {
 	for _, s := range sites.below(whole) {
 		v := viewOf(s, l, c)
 		v.Suffix = "_" + v.ID
+		hasDirectives := whole.Ingress.Directives.Text != ""
+		v.Outer.Allows = hasDirectives || len(whole.Ingress.Allow) > 0
+		v.Outer.Authenticates = hasDirectives || whole.Ingress.BasicAuth != ""
 		if h := whole.Ingress.HSTS; h != nil {
 			v.HSTS = h.header()
 		}

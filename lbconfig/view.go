@@ -121,6 +121,8 @@ type siteView struct {
 	// For a part: its paths, and the suffix of its location names.
 	Part
 	Suffix string
+	// Outer reports which access rules the enclosing site may have.
+	Outer struct{ Allows, Authenticates bool }
 	// Inherits is set if the locations inherit all settings except timeouts
 	// from the enclosing server block.
 	Inherits bool
