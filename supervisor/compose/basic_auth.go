@@ -8,11 +8,17 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
+// noUsers is the value of basic_auth with which a service with paths does not inherit a password.
+const noUsers = "off"
+
 // users returns the shape of basic_auth. A relative path is embedded in the spec, and an absolute
 // path is a file that every host has.
 func (o ownFiles) users(at *lbconfig.Access) shape {
 	return func(r *report, p place, v *value) {
 		str(r, p, v)
+		if v.text == noUsers {
+			return
+		}
 		r.usage.userFiles = append(r.usage.userFiles, v.text)
 		if at.BasicAuth = v.text; r.isBad(p) || filepath.IsAbs(v.text) {
 			return

@@ -22,7 +22,7 @@ var fpmImage = regexp.MustCompile(`\bfpm\b`)
 // fpmPort is the default port of php-fpm.
 const fpmPort = 9000
 
-// adviseProtocol warns if nginx would send HTTP requests to php-fpm, or let
+// adviseProtocol rejects settings with which nginx would send HTTP requests to php-fpm, or let
 // clients run any script.
 func (b *builder) adviseProtocol(p place, s state.Service) {
 	in := s.Ingress
@@ -30,9 +30,10 @@ func (b *builder) adviseProtocol(p place, s state.Service) {
 		return
 	}
 	if slices.Contains(in.FastCGI.Scripts, "/") {
-		b.warn(p.child("fastcgi", "scripts"), `"/" lets clients run every PHP file below root, including uploaded files; list only the directories that hold code`)
+		b.path(p.child("fastcgi", "scripts"), `"/" would let clients run every PHP file below root, including uploaded files`,
+			`"/*.php", and the directories that hold only code, such as /wp-admin/`)
 	}
-	if in.Protocol == "" && in.Port == fpmPort && fpmImage.MatchString(s.Container.Image) {
-		b.warn(p.child("port"), "php-fpm does not speak HTTP, so every request would fail: add protocol: fastcgi")
+	if in.Port == fpmPort && fpmImage.MatchString(s.Container.Image) && !b.setsIngressKey(s.Name, "protocol") {
+		b.path(p.child("port"), "php-fpm does not speak HTTP, so every request would fail", "protocol: fastcgi, or protocol: http if a web server has this port")
 	}
 }

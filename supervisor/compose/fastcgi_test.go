@@ -12,7 +12,7 @@ func TestGatewayKeys(t *testing.T) {
 		`protocol: fastcgi, fastcgi: {root: /app, index: web/app.php, scripts: ["/*.php", /wp-admin/]}`: "{/app web/app.php [/*.php /wp-admin/]} []",
 		`protocol: uwsgi, buffer_responses: true`:                                                       "{  []} []",
 		`protocol: uwsgi, health: {type: http, port: 8080}`:                                             "{  []} []",
-		`retry: idempotent`:                                               "add protocol: fastcgi",
+		`retry: idempotent`:                                               "want protocol: fastcgi",
 		`protocol: fastcgi, fastcgi: {scripts: [/]}`:                      "including uploaded files",
 		`fastcgi: {root: /app}`:                                           "x-ingress.fastcgi: has no effect without protocol: fastcgi",
 		`protocol: fastcgi, fastcgi: {root: app}`:                         "x-ingress.fastcgi.root",

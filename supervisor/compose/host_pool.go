@@ -54,16 +54,18 @@ func readHostPool(r *report, p place, v *value) *state.HostPool {
 	return pool
 }
 
-// advisePoolStorage warns of the only data that can be on a pool host, which a global service writes.
+// advisePoolStorage rejects the only data that can be on a pool host, which a global service writes, unless
+// the service selects the pool by its labels.
 func (b *builder) advisePoolStorage(spec state.Spec) {
 	if spec.HostPool == nil {
 		return
 	}
 	for _, name := range b.serviceNames() {
 		s := spec.Services[name]
-		if s.Global && len(spec.DataOf(name)) > 0 && s.Eligible(state.Host{Name: "pool", Labels: spec.HostPool.Labels}) {
-			b.warn(place{"services", name, "volumes"}, "this global service also runs on pool hosts, where its data is "+
-				"deleted with the machine; to keep it off them, set host_pool.labels and a placement constraint")
+		isUnaware := s.Eligible(state.Host{Name: "pool", Labels: spec.HostPool.Labels}) && s.Eligible(state.Host{Name: "pool"})
+		if s.Global && len(spec.DataOf(name)) > 0 && isUnaware {
+			b.path(place{"services", name, "volumes"}, "this global service would also run on pool hosts, where its data is deleted with the machine",
+				"tmpfs for scratch data, or host_pool.labels: {pool: \"true\"} and the placement constraint node.labels.pool != true")
 		}
 	}
 }

@@ -254,7 +254,11 @@ func readQueueTimeout(r *report, p place, v *value) time.Duration {
 }
 
 func readProtocol(r *report, p place, v *value) string {
-	oneOf(lbconfig.ProtocolGRPC, lbconfig.ProtocolFastCGI, lbconfig.ProtocolUWSGI)(r, p, v)
+	const byDefault = "http"
+	oneOf(byDefault, lbconfig.ProtocolGRPC, lbconfig.ProtocolFastCGI, lbconfig.ProtocolUWSGI)(r, p, v)
+	if v.text == byDefault {
+		return ""
+	}
 	return v.text
 }
 

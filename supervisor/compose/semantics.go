@@ -32,6 +32,7 @@ func (b *builder) checkService(p place, s state.Service, config types.ServiceCon
 	}
 	if s.Ingress != nil {
 		b.checkReachable(p, config)
+		b.checkCache(p.child("x-ingress"), s)
 		if users := s.Ingress.BasicAuth; strings.HasPrefix(users, "/") {
 			if err := b.files.exists(users); err != nil {
 				b.path(p.child("x-ingress", "basic_auth"), quotePath(users)+": "+reason(err), "an htpasswd file that nginx can read on every host")
@@ -283,6 +284,8 @@ func (b *builder) checkNames(spec state.Spec) {
 }
 
 func (b *builder) checkHosts(spec state.Spec) {
+	b.inheritAccess(spec)
+	b.checkNginxPorts(spec)
 	owner := map[string]string{}
 	var sites []lbconfig.Site
 	for _, name := range b.serviceNames() {
