@@ -93,7 +93,9 @@ func TestSendsFailInsteadOfBlockingAfterAFollowerRefusedEntries(t *testing.T) {
 			}
 		}
 	})
-	p, err := newContacts(leader, time.Second, &activity{}).AppendEntriesPipeline("follower", follower.LocalAddr())
+	contacts := newContacts(leader, time.Second, &activity{})
+	defer contacts.inbox.close()
+	p, err := contacts.AppendEntriesPipeline("follower", follower.LocalAddr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,6 +158,7 @@ func TestAFailedHeartbeatHasAnIdlePipelineSendAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, unconnected := raft.NewInmemTransport("leader")
 		l, out, began := newContacts(unconnected, time.Second, &activity{}), &sent{}, time.Now()
+		defer l.inbox.close()
 		p := &pipeline{AppendPipeline: out, resend: resendInterval, activity: l.activity}
 		const soon = 100 * time.Millisecond
 		time.AfterFunc(soon, func() {
