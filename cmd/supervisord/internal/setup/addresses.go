@@ -118,7 +118,7 @@ func (p *Plan) addressNear(h *Host, first netip.Addr) netip.Addr {
 	for bits := first.BitLen(); bits >= 8; bits-- {
 		for _, a := range h.Addresses {
 			ip := a.Prefix.Addr()
-			usable := ip == h.Outbound || (a.Kind != "bridge" && !h.network().IsAnchor(a.Link, ip))
+			usable := ip == h.Outbound || (a.Kind != "bridge" && a.Link != tunnelLink && !h.network().IsAnchor(a.Link, ip))
 			if usable && ip.IsPrivate() == first.IsPrivate() && netip.PrefixFrom(first, bits).Contains(ip) {
 				return ip
 			}

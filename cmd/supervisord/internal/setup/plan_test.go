@@ -87,6 +87,11 @@ func TestPlans(t *testing.T) {
 		"separate private networks": {2, func(h []*Host, _ *Options) {
 			h[1].Addresses[3].Prefix = netip.MustParsePrefix("192.168.0.2/24")
 		}, "install h1, install h2, advertise 10.79.46.1, join 10.79.46.2"},
+		"resume the tunnel between separate private networks": {2, func(h []*Host, _ *Options) {
+			h[1].Addresses[3].Prefix = netip.MustParsePrefix("192.168.0.2/24")
+			h[1].Tunnel = netip.MustParsePrefix("10.79.46.2/24")
+			h[1].Addresses = append(h[1].Addresses, Address{tunnelLink, "wireguard", h[1].Tunnel})
+		}, "install h1, install h2, advertise 10.79.46.1, join 10.79.46.2"},
 		"a public network that the user has selected": {2, func(_ []*Host, o *Options) {
 			o.Network = netip.MustParsePrefix("0.0.0.0/0")
 		}, "install h1, install h2, advertise 203.0.113.1, join 203.0.113.2"},
