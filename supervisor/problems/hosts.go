@@ -64,6 +64,8 @@ type Facts struct {
 	Use     Use               `json:"use,omitzero"`
 	Disk    Disk              `json:"disk,omitzero"`
 	System  System            `json:"system,omitzero"`
+	// State is zero unless the host has found that its state differs.
+	State StateDifference `json:"state,omitzero"`
 	// OutdatedHelpers lists the names of the host's helper containers that run another version than its daemon.
 	OutdatedHelpers []string `json:"outdated_helpers,omitempty"`
 	// Stalled is the reason the daemon's loop counts as stalled, or empty if it

@@ -50,7 +50,7 @@ func (v View) layerOf(p Problem) layer {
 		return layerSymptom
 	}
 	switch p.Key {
-	case NoLeader:
+	case NoLeader, StateDiffers:
 		return layerQuorum
 	case HostLost:
 		return layerHost

@@ -48,6 +48,7 @@ func rules() map[Key]Rule {
 		PoolFailing:     {For: 5 * time.Minute},
 		ClockSkew:       {For: 10 * time.Second},
 		LoopStalled:     {},
+		StateDiffers:    {},
 		EngineDown:      {For: 5 * time.Second},
 		NginxDown:       {For: 5 * time.Second},
 		NginxFull:       {},

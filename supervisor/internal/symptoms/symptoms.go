@@ -52,6 +52,7 @@ type Host struct {
 	Machine exchange.Machine
 	Disk    problems.Disk
 	System  problems.System
+	State   problems.StateDifference
 	// Stalled is the reason why the daemon's loop counts as stuck, if it does.
 	Stalled string
 	// CannotHold and OutdatedHelpers are as in problems.Facts.
@@ -71,7 +72,7 @@ func (h Host) Facts() problems.Facts {
 	return problems.Facts{
 		Checks: failedChecks(h.Reports), Links: brokenLinks(h.Links), Linked: linkedServices(h.Links),
 		Names: h.Names, Metrics: h.Metrics, Use: h.Machine.Use(), Disk: h.Disk, System: h.System, Stalled: h.Stalled, CannotHold: h.CannotHold,
-		OutdatedHelpers: h.OutdatedHelpers,
+		OutdatedHelpers: h.OutdatedHelpers, State: h.State,
 	}
 }
 
