@@ -318,6 +318,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/ingress/imagefiles":           {"supervisor/state", "lbconfig"},
 		"supervisor/internal/ingress/imagefiles/copier":    {"supervisor/tick", "supervisor/state", "supervisor/internal/ingress/imagefiles", "supervisor/internal/follow", "lbconfig", "internal/excerpt", "internal/ctxtime"},
 		"supervisor/internal/ingress/imagefiles/filestore": {"supervisor/internal/ingress/imagefiles", "internal/durable", "internal/diskspace"},
+		"supervisor/internal/statecheck":                   {"raftstore", "supervisor/state", "supervisor/peer", "supervisor/problems", "supervisor/internal/follow", "internal/ctxtime"},
 		"supervisor/internal/borrow":                       {"supervisor/tick", "supervisor/state", "supervisor/peer", "internal/ctxtime"},
 		"supervisor/internal/ingress/callback":             nil,
 		"supervisor/internal/ingress/gauge": {
@@ -359,7 +360,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
-			"supervisor/internal/borrow",
+			"supervisor/internal/borrow", "supervisor/internal/statecheck",
 			"supervisor/internal/ingress/imagefiles/copier",
 			"supervisor/internal/follow",
 			"supervisor/internal/containers/outdated",

@@ -112,6 +112,7 @@ func Handler(s Services, caller func(*http.Request) string, log *slog.Logger) ht
 	serveGauge(mux, log, s.Gauge)
 	serveLongRequests(mux, log, s.LongRequests)
 	serveLender(mux, log, s.Lender)
+	serveChecksums(mux, log, s.Checksummer)
 	serveHistory(mux, log, s.History)
 	stream(mux, pathLogs, func(r *http.Request, q exchange.LogQuery, stdout, stderr io.Writer) error {
 		return s.Logs.Logs(r.Context(), q, stdout, stderr)

@@ -41,8 +41,9 @@ type Services struct {
 	Registry     Registry
 	Gauge        Gauge
 	LongRequests LongRequests
-	// Lender may be nil.
-	Lender Lender
+	// Lender and Checksummer may be nil.
+	Lender      Lender
+	Checksummer Checksummer
 }
 
 // Log is the Raft log.

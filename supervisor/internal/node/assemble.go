@@ -29,6 +29,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
 	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
+	"github.com/supervisord/supervisord/supervisor/internal/statecheck"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/diskmark"
 	"github.com/supervisord/supervisord/supervisor/lead"
 	"github.com/supervisord/supervisord/supervisor/network"
@@ -82,6 +83,7 @@ type Node struct {
 	requests   *longRequests
 	Notifier   *notify.Sender
 	history    *history.Recorder
+	StateCheck *statecheck.Checker
 	// Maintenance is the zero value if maintenance is disabled.
 	Maintenance maintenance.Host
 	Started     time.Time
@@ -104,6 +106,7 @@ func Assemble(p Parts) *Node {
 	n.assembleGauge(&p)
 	n.assembleAgentHelpers(p)
 	n.assembleBorrower(p)
+	n.assembleStateCheck(p)
 	n.assembleImageFiles(p)
 	if n.Network != nil {
 		n.Loops.LinkReports = n.linkReporter(p)
@@ -339,7 +342,11 @@ func (n *Node) Run(ctx context.Context, edits <-chan specsync.Edit) error {
 	loops.LeaderView = n.view.Run
 	loops.Planner = n.Leader.Lead
 	loops.ComposeFile = func(ctx context.Context) error { return n.sync.Run(ctx, edits) }
-	return follow.Host{Cluster: n.Cluster, WhileLeader: n.Log.WhileLeader}.Run(ctx, loops.table())
+	host := follow.Host{Cluster: n.Cluster, WhileLeader: n.Log.WhileLeader}
+	if n.StateCheck != nil {
+		host.WhileLeader = n.StateCheck.WhileLeader
+	}
+	return host.Run(ctx, loops.table())
 }
 
 // Close releases what Assemble opened.

@@ -38,6 +38,7 @@ func (l Loops) everyHost() []follow.Loop {
 
 		{Name: "tasks", Needs: follow.CaughtUp, Run: l.Tasks},
 		{Name: "WAL archiver", Needs: follow.CaughtUp, Run: l.Archiver},
+		{Name: "state check", Needs: follow.Current, Step: l.StateCheck},
 		{Name: "disk mark", Needs: follow.Current, Step: l.DiskMark},
 		{Name: "broken links", Needs: follow.Current, Step: l.LinkReports},
 		{Name: "tunnels", Needs: follow.Current, Step: l.Tunnels},
@@ -116,6 +117,7 @@ type Loops struct {
 	Names        follow.Func
 	Pairs        follow.Func
 	Helpers      follow.Func
+	StateCheck   follow.Step
 	DiskMark     follow.Step
 	ComposeFile  follow.Func
 	Tasks        follow.Func

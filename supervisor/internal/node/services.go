@@ -31,6 +31,9 @@ func (n *Node) Services(servers membership.Servers, images peer.Images, logs pee
 	if n.gauge != nil {
 		s.Gauge = n.gauge
 	}
+	if n.StateCheck != nil {
+		s.Checksummer = n.StateCheck
+	}
 	if n.requests != nil {
 		s.LongRequests = n.requests
 	}

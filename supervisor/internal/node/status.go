@@ -56,6 +56,9 @@ func (n *Node) OwnHealth() symptoms.Host {
 	if n.Waker != nil {
 		h.CannotHold = n.Waker.Obstacle()
 	}
+	if n.StateCheck != nil {
+		h.State = n.StateCheck.Difference()
+	}
 	if n.disk != nil {
 		h.Disk = n.disk()
 	}

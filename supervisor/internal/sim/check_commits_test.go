@@ -113,6 +113,9 @@ func (k *checker) applied(h *simHost, e raftstore.Entry, before, after state.Clu
 		}
 		return
 	}
+	if e.Index%compareEvery == 0 {
+		k.sim.checksumsSurviveSnapshot(after)
+	}
 	c := before
 	for _, cmd := range p.Commands {
 		next, errs := state.Apply(c, e.Index, state.Proposal{At: p.At, Commands: []state.Command{cmd}, Corrections: p.Corrections})
