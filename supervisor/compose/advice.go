@@ -3,8 +3,8 @@ package compose
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -30,10 +30,7 @@ func adviseCache(b *builder, p place, s state.Service) {
 		return
 	}
 	for _, rule := range s.Ingress.Static {
-		switch {
-		case rule.Path == "/" && rule.IgnoreCookies:
-			b.warn(p, "path / with ignore_cookies caches every page and serves one user's pages to others; list only paths that are the same for all users")
-		case rule.Path == "/":
+		if rule.Path == "/" {
 			b.warn(p, "path / caches every page requested without a cookie for "+rule.MaxAge.String()+"; list only paths that rarely change")
 		}
 	}
@@ -58,30 +55,17 @@ func (b *builder) missingSources(p place, config types.ServiceConfig) {
 	}
 }
 
-// advisePorts warns about published ports that conflict with nginx or suggest
-// that the service belongs behind nginx.
+// advisePorts warns about published ports that suggest that the service belongs behind nginx.
 func (b *builder) advisePorts(spec state.Spec) {
-	var served bool
-	for _, s := range spec.Services {
-		served = served || s.IsPublic()
-	}
-	taken := []string{"80"}
-	if len(spec.Nginx.Listen) > 0 {
-		taken = nil
-	}
-	for _, l := range append(slices.Clone(spec.Nginx.Listen), spec.Nginx.ListenTLS...) {
-		taken = append(taken, l[strings.LastIndex(l, ":")+1:])
+	if slices.ContainsFunc(slices.Collect(maps.Values(spec.Services)), state.Service.IsPublic) {
+		return
 	}
 	for _, name := range b.serviceNames() {
-		s := spec.Services[name]
-		for _, port := range s.Container.Ports {
-			at := b.portPath(place{"services", name, "ports"}, port)
-			switch web := port.Published == "80" || port.Published == "443"; {
-			case port.Protocol == "udp" || port.HostIP == "127.0.0.1":
-			case served && slices.Contains(taken, port.Published):
-				b.warn(at, "nginx already listens on port "+port.Published+" for x-ingress: remove this port, or change x-supervisor.nginx.listen")
-			case !served && web:
-				b.warn(at, "this service takes exclusive use of host port "+port.Published+": use x-ingress to have nginx balance requests across its instances")
+		for _, port := range spec.Services[name].Container.Ports {
+			isWeb := port.Published == "80" || port.Published == "443"
+			if isWeb && port.Protocol != "udp" && port.HostIP != "127.0.0.1" {
+				b.warn(b.portPath(place{"services", name, "ports"}, port),
+					"this service takes exclusive use of host port "+port.Published+": use x-ingress to have nginx balance requests across its instances")
 			}
 		}
 	}
