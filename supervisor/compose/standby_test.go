@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -17,11 +16,12 @@ func TestStandbyInsideAnotherServicesDirectory(t *testing.T) {
     image: acme/browser:1
     volumes: ["/srv/data:/files:ro"]
 `
-	p, err := Parse(t.Context(), name, []byte(file), Options{Dir: "/srv/acme", FS: fstest.MapFS{}})
-	if err != nil {
-		t.Fatal(err)
+	options := Options{Dir: "/srv/acme", FS: fstest.MapFS{}}
+	if _, err := Parse(t.Context(), name, []byte(file), options); err == nil || !strings.Contains(err.Error(), "would not follow a change of the primary") {
+		t.Errorf("a parent directory: %v", err)
 	}
-	if got := fmt.Sprint(p.Warnings); !strings.Contains(got, "will not follow a change of the primary") {
-		t.Errorf("warnings: %s", got)
+	sibling := strings.Replace(file, "/srv/data:/files", "/srv/data/files:/files", 1)
+	if _, err := Parse(t.Context(), name, []byte(sibling), options); err != nil {
+		t.Errorf("a sibling directory: %v", err)
 	}
 }
