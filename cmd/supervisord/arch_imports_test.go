@@ -249,7 +249,7 @@ func mayImport() map[string][]string {
 			"internal/ctxtime", "internal/excerpt", "internal/quote", "internal/sqltext", "supervisor/internal/follow",
 			"supervisor/internal/postgres/admin", "supervisor/problems", "supervisor/state",
 		},
-		"supervisor/internal/postgres/failover": {"supervisor/internal/postgres/admin", "supervisor/state"},
+		"supervisor/internal/postgres/failover": {"supervisor/internal/maintenance/absence", "supervisor/internal/postgres/admin", "supervisor/state"},
 		"supervisor/internal/postgres/standby": {
 			"internal/diskspace", "internal/excerpt", "backup/dump", "internal/ctxtime", "internal/helper/lease",
 			"supervisor/internal/postgres/admin", "supervisor/internal/postgres/failover",

@@ -79,6 +79,9 @@ type Releases struct {
 	// ReadImageDirectory calls read with a tar archive of a directory in an image. The error wraps fs.ErrNotExist
 	// if this host lacks the image, or the image lacks the directory. It may be nil.
 	ReadImageDirectory func(ctx context.Context, image, dir string, read func(io.Reader) error) error
+	// Try runs a command with an input in an instance on any host, and returns its exit code. If it is nil,
+	// changed passwords are not checked.
+	Try func(ctx context.Context, instance string, argv []string, input string) (int, error)
 	// Peers is nil in a single-host cluster.
 	Peers Peers
 	// Ping checks that the daemon at an address responds. It may be nil.
@@ -193,12 +196,16 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 // precede a release. It returns the active revision.
 func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy, first []state.Command) (uint64, error) {
 	// A backup that fails before the commit changes nothing. But a backup must wait for a running
-	// migration, so the rollout then takes it, unless the storage is about to change.
+	// migration or a new password, so the rollout then takes it, unless the storage is about to change.
 	// A rebuild has nothing to back up yet.
 	d.NoBackup = d.NoBackup || c.Rebuild.Active()
-	later := !d.NoBackup && plan.Migrating(c) && c.Supports(stateformat.Stages) && d.Confirm == nil && d.Canary == 0
+	changesLogin := func(name string) bool { return state.ChangesBackupLogin(c.Spec, spec, name) }
+	blocked := plan.Migrating(c) || (slices.ContainsFunc(c.Spec.BackedUp(), changesLogin) && c.Supports(stateformat.SafeDefaults))
+	later := !d.NoBackup && blocked && c.Supports(stateformat.Stages) && d.Confirm == nil && d.Canary == 0
+	// The rollout also takes the backups that only the new spec requires, and those of stopped databases.
+	complete := d.NoBackup || (!later && !c.Supports(stateformat.SafeDefaults))
 	set := state.SetSpec{
-		Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: !later,
+		Spec: spec, Base: c.Spec.Revision, Host: r.Host, By: r.author(d), Confirm: d.Confirm, BackedUp: complete,
 		Options: r.target.Options, AcceptErrors: d.AcceptErrors,
 	}
 	var cmd state.Command = set

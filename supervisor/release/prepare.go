@@ -35,6 +35,9 @@ func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Depl
 		short, displaced := plan.Fit(c, c.WithStorage(p.spec))
 		p.short, p.warnings = short, append(p.warnings, displacementWarnings(displaced)...)
 	}
+	if d.NoVersionCheck || r.Try == nil {
+		p.warnings = append(p.warnings, state.PasswordWarnings(c.Spec, p.spec)...)
+	}
 	if !d.NoVersionCheck {
 		err = r.CheckVersions(ctx, c, p.spec)
 	}
@@ -77,7 +80,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	}
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.erasedBySleep(spec), rebuildWarnings(spec, d), differences,
-		state.PasswordWarnings(c.Spec, spec), state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec),
+		state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec),
 		r.hiddenFiles(ctx, c, spec), undoneDeploys(c, spec, d))
 	return spec, warnings, err
 }

@@ -12,10 +12,22 @@ import (
 // identifyTimeout limits inspecting, and if necessary fetching, one image of a database.
 const identifyTimeout = time.Minute
 
-// CheckVersions returns an error if spec gives a database an image that cannot open its data.
+// loginTimeout limits one attempt to log in to a database.
+const loginTimeout = 20 * time.Second
+
+// CheckVersions returns an error if spec gives a database an image that cannot open its data, or a
+// password that it does not accept.
 func (r *Releases) CheckVersions(ctx context.Context, c state.Cluster, spec state.Spec) error {
-	return dbversion.Check(c, spec, func(k state.Container) dbversion.Server {
+	err := dbversion.Check(c, spec, func(k state.Container) dbversion.Server {
 		return dbversion.Identify(cmp.Or(k.Named, k.Image), r.environmentOf(ctx, k))
+	})
+	if err != nil || r.Try == nil {
+		return err
+	}
+	return dbversion.CheckPasswords(c, spec, func(instance string, argv []string, input string) (int, error) {
+		ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+		defer cancel()
+		return r.Try(ctx, instance, argv, input)
 	})
 }
 

@@ -151,6 +151,11 @@ func (s *Daemon) caches() balance.Caches {
 	return c
 }
 
+// tryInInstance implements release.Releases.Try.
+func (s *Daemon) tryInInstance(ctx context.Context, instance string, argv []string, input string) (int, error) {
+	return instances.All{Host: s.options.Host, Local: s.instances(), Peers: s.node.Peers}.Try(ctx, instance, argv, input)
+}
+
 // declareSession implements instances.Local.Declare.
 func (s *Daemon) declareSession(container string) (done func()) {
 	for _, k := range s.node.Agent.Containers() {

@@ -50,7 +50,7 @@ func (s *Daemon) newReleases() *release.Releases {
 	return &release.Releases{
 		File: s.file, Projects: s.project.host, Survey: s.survey, Preflight: s.preflight, Unapplied: s.unapplied().Warnings,
 		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, PullThrough: s.pullThrough, Digest: names.Digest,
-		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes, ReadImageDirectory: s.readLocalImage,
+		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes, ReadImageDirectory: s.readLocalImage, Try: s.tryInInstance,
 		SideProjects: func(p state.Project, restricted bool) release.Projects { return s.project.host.Side(p, restricted) },
 	}
 }
