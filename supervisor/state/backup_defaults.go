@@ -71,7 +71,8 @@ func (c Cluster) needsReleaseBackup(old Spec, service string) bool {
 	}
 	_, existed := old.Services[service]
 	if _, external := c.Spec.ExternalDatabase(service); !existed && !external {
-		return false
+		// A new service may start on the data of docker compose, or on its own from an earlier revision.
+		return len(c.currentStorage(service)) > 0 && c.Spec.BacksUpBeforeMigration(service)
 	}
 	return c.Spec.backsUpBeforeDeploy(service) || (c.Spec.BacksUpBeforeMigration(service) && !c.archivesNow(service))
 }

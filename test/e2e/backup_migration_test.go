@@ -2,11 +2,14 @@ package e2e_test
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/backup/dump/dbtest"
+	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -61,4 +64,42 @@ func TestMigrationIsBackedUpFirst(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFirstMigrationOfExistingDataIsBackedUpFirst(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	binary, _ := build(t)
+	image, data := dbtest.PostgresImage(t), filepath.Join(t.TempDir(), "data")
+	s := storageSite{newSite(t, binary, "1s")}
+	mount := dbtest.ForPostgresImage(data + ":/var/lib/postgresql/data")
+	earlier := s.docker("run", "-d", "--rm", "--network", "none", "-e", "POSTGRES_PASSWORD=secret", "-v", mount, image)
+	s.eventually("the earlier database has a row", func() string {
+		if _, err := rig.Docker(s.ctx, "exec", earlier, "psql", "-h", "127.0.0.1", "-U", "postgres", "-c", "CREATE TABLE t AS SELECT 1 n"); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	s.docker("stop", "-t", "300", earlier)
+
+	keys := fmt.Sprintf("volumes: [%q]\n    x-backup: {to: [%s/backups], verify: never}", mount, s.Dir)
+	file := "name: " + s.project() + "\nservices:\n" + postgresService("rows", image, "1", keys) + `  destroy:
+    image: ` + image + `
+    restart: "no"
+    x-database: false
+    command: [psql, -h, rows, -U, postgres, -c, DELETE FROM t]
+    environment: {PGPASSWORD: secret}
+    depends_on: [rows]
+`
+	if err := cmp.Or(s.WriteCompose(file), s.Start(s.ctx)); err != nil {
+		t.Fatal(err)
+	}
+	s.event(state.EventReleaseHealthy, "")
+	s.wantRows("rows", 0)
+	all, err := s.Client.Backups(s.ctx, "rows")
+	if err != nil || len(all.Backups) == 0 {
+		t.Fatalf("invariant: the migration ran without a backup: %v", err)
+	}
+	s.run("", 0, nil, "backup", "restore", all.Backups[len(all.Backups)-1].ID, "--yes")
+	s.wantRows("rows", 1)
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// The schedule and the target of the backups in a new file.
+// A new file names only the target of its backups. Their default schedule comes with a default retention.
 const (
-	nightly    = "0 3 * * *"
 	backupDir  = "/var/backups/supervisord"
 	backupNote = "backups are taken daily at 03:00 UTC and stay on the same host, in " + backupDir + ": add a bucket to x-backup.to"
 )
@@ -52,7 +51,7 @@ func (c *conversion) backUp() {
 			c.actionf("%s has no backups, because another service would inherit them: move the common keys to an anchor, and add x-backup", s.Name)
 			continue
 		}
-		c.set(with(with(v, "schedule", quoted(nightly)), "to", quotedList([]string{backupDir})), "services", s.Name, "x-backup")
+		c.set(with(v, "to", quotedList([]string{backupDir})), "services", s.Name, "x-backup")
 		added = append(added, s)
 	}
 	if len(added) > 0 {

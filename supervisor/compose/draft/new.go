@@ -51,7 +51,7 @@ func New(o Options) File {
 	}
 	last := scale
 	if kept := o.declaredBy(o.Image); len(kept) > 0 {
-		last = "x-backup: {engine: files, schedule: " + strconv.Quote(nightly) + ", to: [" + backupDir + "]}"
+		last = "x-backup: {engine: files, to: [" + backupDir + "]}"
 		f.note("it runs as a single instance with one CPU, because " + keepsVolumes(kept))
 		f.note(backupNote)
 	} else {

@@ -102,7 +102,7 @@ func meanings() map[string]string {
 		"x-ingress.timeouts.queue":       "how long a request may wait in nginx during an overload, or `off` (default: `read`)",
 		"x-ingress.timeouts.websocket":   "WebSocket idle timeout (default: `read`)",
 		"x-ingress.protocol": "`fastcgi`, `uwsgi`, or `grpc` for instances that speak gRPC without TLS, " +
-			"whose clients need `tls` (default: HTTP)",
+			"whose clients need `tls` (default `http`)",
 		"x-ingress.fastcgi.root":            "document root inside the container (default `/var/www/html`)",
 		"x-ingress.fastcgi.index":           "front controller, relative to `root` (default `index.php`)",
 		"x-ingress.fastcgi.scripts":         "other scripts that clients may run, such as `/cron.php`, `/*.php` or `/wp-admin/` (default: none)",
@@ -120,7 +120,7 @@ func meanings() map[string]string {
 		"x-ingress.files[].fallback":        "file in the directory to serve when the requested file does not exist, such as `index.html` (default: 404)",
 		"x-ingress.static[].path":           "path whose responses clients may cache",
 		"x-ingress.static[].max_age":        "how long clients may cache the responses",
-		"x-ingress.static[].ignore_cookies": "also cache responses to requests with cookies; use only if they are the same for all users",
+		"x-ingress.static[].ignore_cookies": "also cache responses to requests with cookies; use only if they are the same for all users. Not allowed with the path `/`",
 		"x-ingress.zone_limit": "requests in flight per instance above which nginx also uses other zones; " +
 			"0 ignores zones (default: 4)",
 		"x-ingress.idle_ignore.paths": "paths whose `GET` and `HEAD` requests neither wake a sleeping site nor keep it awake; " +
@@ -159,9 +159,10 @@ func meanings() map[string]string {
 			"the longest match wins",
 		"x-ingress.strip_prefix":   "strip the matched prefix before forwarding the request",
 		"x-ingress.canonical_host": "one of `hosts`; requests for the other hostnames are redirected to it (308)",
-		"x-ingress.allow":          "allowed addresses and networks; all others get 403",
+		"x-ingress.allow":          "allowed addresses and networks; all others get 403. A service with `paths` inherits the list of its site",
 		"x-ingress.basic_auth": "`htpasswd` file, which is deployed if its path is relative and must be on every host otherwise; " +
-			"unauthenticated requests get 401. The application does not see the password",
+			"unauthenticated requests get 401. The application does not see the password. A service with `paths` inherits the file " +
+			"of its site, unless it sets `off`",
 		"x-ingress.request_headers":  "request headers to send to the application; an empty value removes a header",
 		"x-ingress.response_headers": "response headers that override the application's; an empty value removes a header",
 		"x-schedule.cron":            "when the service runs; `x-schedule: \"0 4 * * *\"` is the same as `cron` alone",
@@ -321,7 +322,7 @@ func meanings() map[string]string {
 		"x-supervisor.host_pool.hetzner.locations":    "locations in order of preference (required)",
 		"x-supervisor.host_pool.hetzner.image":        "Debian or Ubuntu image, or the ID of a snapshot (default: debian-13)",
 		"x-supervisor.host_pool.hetzner.network":      "private network of the permanent hosts (required)",
-		"x-supervisor.host_pool.hetzner.firewalls":    "firewalls for the servers' public interfaces",
+		"x-supervisor.host_pool.hetzner.firewalls":    "firewalls for the servers' public interfaces (default: one that blocks all inbound traffic)",
 		"x-supervisor.host_pool.hetzner.ssh_keys":     "SSH keys for root; without one, Hetzner sets a root password",
 		"x-supervisor.host_pool.hetzner.labels":       "labels of the servers at Hetzner",
 	}
