@@ -201,12 +201,6 @@ func (s *server) rollback(r *http.Request) (any, error) {
 	if e := c.CheckChange(target.Spec, body.Confirm); e != nil {
 		return nil, unconfirmed(e)
 	}
-	if all := c.Readmissions(target.Spec); len(all) > 0 && !body.Readmit {
-		return nil, &Error{
-			Status: http.StatusConflict, Message: fmt.Sprintf("revision %d would open what was closed since: %s", target.Revision, strings.Join(all, "; ")),
-			Hint: "nothing was changed; to go back only to the earlier code, deploy its image; to go back entirely, add --readmit",
-		}
-	}
 	deployer, err := s.deployer(r, state.ProjectOptions{})
 	if err != nil {
 		return nil, err
@@ -216,6 +210,12 @@ func (s *server) rollback(r *http.Request) (any, error) {
 		var isPossible bool
 		if p, isPossible = p.Without(c, err); !isPossible {
 			return nil, notCommitted(err)
+		}
+	}
+	if all := c.Readmissions(p.Target.Spec); len(all) > 0 && !body.Readmit {
+		return nil, &Error{
+			Status: http.StatusConflict, Message: fmt.Sprintf("revision %d would open what was closed since: %s", target.Revision, strings.Join(all, "; ")),
+			Hint: "nothing was changed; to go back only to the earlier code, deploy its image; to go back entirely, add --readmit",
 		}
 	}
 	p.Warnings = append(p.Warnings, dbversion.Warnings(c, p.Target.Spec)...)
