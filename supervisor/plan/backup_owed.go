@@ -10,7 +10,7 @@ import (
 // A database that is down cannot be backed up before a release. It starts first, is backed up, and
 // only then do the migrations run.
 
-// awaitsOwedBackup returns why a job, or the first instance of a service, must wait for a backup that a
+// awaitsOwedBackup returns why a job, or the new code of a service, must wait for a backup that a
 // release has postponed, or "".
 func awaitsOwedBackup(c state.Cluster, s state.Service) string {
 	for line := range c.BackupLines.Values() {
@@ -39,10 +39,13 @@ func followsBackup(c state.Cluster, s state.Service, database string, revision u
 		return false
 	}
 	if s.Once() {
-		return !s.Scheduled() && c.Spec.Prepares(s.Name, database)
+		// A job cannot change a stopped server, and may have nothing to do with it.
+		isUnreachable := stopped(c, database) != "" && !c.Spec.BackupOf(database).SwapsStorage()
+		isRequired := slices.Contains(dependencies(c.Spec, s.Name), database)
+		return !s.Scheduled() && c.Spec.Prepares(s.Name, database) && (isRequired || !isUnreachable)
 	}
-	// With before_deploy, new code may migrate when it starts.
+	// With before_deploy, new code may migrate when it starts. After its release, it has done so already.
 	replaced, _ := c.Releases.Get(state.ReleaseKey(revision - 1))
-	changed := replaced.Spec.Services[s.Name].Hash != s.Hash
+	changed := replaced.Spec.Services[s.Name].Hash != s.Hash && c.Rollout.Of(s.Name)
 	return changed && s.Database == nil && c.Spec.BackupOf(database).BeforeDeploy && stopped(c, database) == ""
 }

@@ -116,10 +116,16 @@ func (ch *change) waiveOwedBackups(all bool) {
 // No instance has created the other places yet.
 func (c Cluster) StorageBefore(service string, revision uint64, places []Mount) []Mount {
 	replaced, retained := c.For(service).Releases.Get(ReleaseKey(revision - 1))
-	if revision == 0 || !retained {
+	if revision == 0 || (!retained && revision > 1) {
 		return places
 	}
-	mounted := replaced.Spec.Services[service].Container.Mounts
+	earlier, existed := replaced.Spec.Services[service]
+	mounted := earlier.Container.Mounts
+	if !existed {
+		for _, s := range c.currentStorage(service) {
+			mounted = append(mounted, s.Mount())
+		}
+	}
 	return slices.DeleteFunc(slices.Clone(places), func(m Mount) bool { return !m.Within(mounted) })
 }
 

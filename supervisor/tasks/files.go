@@ -36,24 +36,24 @@ func describeContent(c backup.Content) string {
 }
 
 // backedUpStorage returns the mounts that a service's backups cover. It fails if x-backup
-// selects nothing, or something that the service does not mount.
+// selects nothing, or something that the service does not mount. In the latter case it also returns the other mounts.
 func backedUpStorage(spec state.Spec, service string) ([]state.Mount, error) {
 	s, places := spec.Services[service], spec.BackedUpStorage(service)
 	if !s.Backup.SwapsStorage() {
 		return nil, fmt.Errorf("%s has no x-backup key with the engine files, restic or command", service)
 	}
-	for _, target := range s.Backup.Storage.Paths {
-		if !slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return path.Clean(m.Target) == target && m.Source != "" }) {
-			return nil, fmt.Errorf("%s has no lasting volume or directory at %s", service, target)
-		}
-	}
-	if len(places) == 0 {
-		return nil, fmt.Errorf("%s has no volume or directory that holds data", service)
-	}
 	for n := range places {
 		if s.Backup.OfFiles() {
 			places[n].Subpath = ""
 		}
+	}
+	for _, target := range s.Backup.Storage.Paths {
+		if !slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return path.Clean(m.Target) == target && m.Source != "" }) {
+			return places, fmt.Errorf("%s has no lasting volume or directory at %s", service, target)
+		}
+	}
+	if len(places) == 0 {
+		return nil, fmt.Errorf("%s has no volume or directory that holds data", service)
 	}
 	return places, nil
 }

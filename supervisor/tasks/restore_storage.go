@@ -108,11 +108,10 @@ func (k storageKind) take(ctx context.Context, w *work, job backup.Job, cmd *sta
 	s := c.Spec.Services[w.task.Service]
 	// A dump that has nowhere to be restored to is no backup either.
 	places, err := backedUpStorage(c.Spec, s.Name)
-	if err != nil {
-		return err
-	}
-	if existing := c.StorageBefore(s.Name, w.task.Before, places); len(existing) > 0 {
+	if existing := c.StorageBefore(s.Name, w.task.Before, places); w.task.Before != 0 && len(existing) > 0 {
 		places = existing
+	} else if err != nil {
+		return err
 	}
 	if swap, vacated := state.Vacated(c, s.Name); vacated {
 		return fmt.Errorf("task %s is replacing the storage of %s", swap.ID, s.Name)
