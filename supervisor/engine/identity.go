@@ -76,7 +76,8 @@ func (e *Engine) checkDirectories(ctx context.Context, storage []state.Storage) 
 		if s.Directory == "" || isTemporary(s) {
 			continue
 		}
-		dir, err := e.hostPath(ctx, s.Mount())
+		// Docker reports the entire volume as the source of a subpath.
+		dir, err := e.hostPath(ctx, state.Mount{Type: s.Type, Source: s.Source})
 		if err != nil {
 			return err
 		}

@@ -119,7 +119,7 @@ func abandonedError(all []preflight.Abandoned) error {
 	}
 	return &exchange.Error{
 		Status: http.StatusConflict, Message: strings.Join(problems, "; "),
-		Hint: fmt.Sprintf("nothing was changed; to keep the data, %s; to start empty, deploy with %s",
+		Hint: fmt.Sprintf("nothing was changed; to keep the data, %s; to start without it, deploy with %s",
 			strings.Join(remedies, ", and "), strings.Join(slices.Compact(flags), " ")),
 	}
 }

@@ -107,7 +107,10 @@ func (c Cluster) KeepsWrites(service, revision string, m Mount) bool {
 	c = c.For(service)
 	s, _ := c.Definition(service, revision)
 	p, _ := c.Projects.Get(c.projectOf(service))
-	return !c.deletesDataOf(service) && !p.IsPreview() && !s.Scheduled() && !IsScratchPath(m.Target)
+	// Revisions before stateformat.SafeDefaults mark a path as temporary by listing it under volumes.
+	_, isListed := mountAt(s.unbound().Container.Mounts, m.Target)
+	isTemporary := IsScratchPath(m.Target) || (isListed && !s.Once())
+	return !c.deletesDataOf(service) && !p.IsPreview() && !s.Scheduled() && !isTemporary
 }
 
 // WithStorage returns spec with the recorded anonymous volumes bound into its

@@ -68,17 +68,21 @@ type Abandoned struct {
 	Service, Host string
 	// Data is where the data is. Instead is what the service would mount there, and has no source if it is anonymous.
 	Data, Instead state.Mount
+	// Rival is another host that has files in the same storage, or "".
+	Rival string
 }
 
 func (a Abandoned) String() string {
-	if isSame(a.Data, a.Instead) {
-		return fmt.Sprintf("%s would start empty, because it may not run on %s, which has its data in %s", a.Service, a.Host, nameOf(a.Data))
-	}
 	instead := "an anonymous volume"
-	if a.Instead.Source != "" {
+	switch {
+	case a.Rival != "":
+		return fmt.Sprintf("%s has data in %s on both %s and %s", a.Service, nameOf(a.Data), a.Rival, a.Host)
+	case isSame(a.Data, a.Instead):
+		return fmt.Sprintf("%s would start empty, because it may not run on %s, which has its data in %s", a.Service, a.Host, nameOf(a.Data))
+	case a.Instead.Source != "":
 		instead = a.Instead.Place()
 	}
-	return fmt.Sprintf("%s would start empty on %s, but docker compose has its data in %s on %s", a.Service, instead, nameOf(a.Data), a.Host)
+	return fmt.Sprintf("%s would start on %s, but docker compose has its data in %s on %s", a.Service, instead, nameOf(a.Data), a.Host)
 }
 
 // nameOf is like Mount.Place, but has the full name of an anonymous volume.
@@ -92,6 +96,8 @@ func nameOf(m state.Mount) string {
 // Remedy returns what to write in the compose file to keep the data.
 func (a Abandoned) Remedy() string {
 	switch {
+	case a.Rival != "":
+		return fmt.Sprintf(`choose the host of %s with deploy.placement.constraints: ["node.hostname == %s"]`, a.Service, a.Host)
 	case isSame(a.Data, a.Instead):
 		return fmt.Sprintf("let %s run on %s, and move it later with supervisord data move", a.Service, a.Host)
 	case a.Data.Type == "bind":
@@ -123,7 +129,7 @@ func (r Revision) Data(found map[string]Findings) (imports []state.Storage, aban
 		own := r.dataFor(s, found, imports)
 		imports = append(imports, own...)
 		if !slices.Contains(r.Confirmed, s.Name) {
-			abandoned = append(abandoned, r.abandonedBy(s, found, own)...)
+			abandoned = append(abandoned, slices.Concat(r.abandonedBy(s, found, own), r.rivalsOf(s, found, own))...)
 		}
 	}
 	return imports, abandoned
@@ -205,6 +211,29 @@ func (r Revision) abandonedBy(s state.Service, found map[string]Findings, import
 			isListed := slices.ContainsFunc(all, func(other Abandoned) bool { return path.Clean(other.Data.Target) == target })
 			if found[host].has(data) && startsEmpty && !isImported && !isListed {
 				all = append(all, a)
+			}
+		}
+	}
+	return all
+}
+
+// rivalsOf returns the data that may be newer than the imported storage: what docker compose's container has used
+// instead, and an equal copy of a volume or database on another host.
+func (r Revision) rivalsOf(s state.Service, found map[string]Findings, imported []state.Storage) (all []Abandoned) {
+	for _, own := range imported {
+		last, ranHere := found[own.Host].container(s.Name)
+		for _, m := range last.Mounts {
+			// The project directory has only what an operator has copied there.
+			isCopy := r.Spec.Inputs != nil && strings.HasPrefix(own.Source, r.Spec.Inputs.Dir+"/")
+			if m.Target == own.Target && !isSame(m, own.Mount()) && found[own.Host].has(m) && !isCopy {
+				all = append(all, Abandoned{Service: s.Name, Host: own.Host, Data: m, Instead: own.Mount()})
+			}
+		}
+		for h := range r.Cluster.Hosts.Values() {
+			_, ranThere := found[h.Name].container(s.Name)
+			isEqual := h.Name != own.Host && r.MayRun(s, h) && found[h.Name].has(own.Mount()) && ranThere == ranHere
+			if isEqual && (own.Type == "volume" || s.Database != nil) {
+				all = append(all, Abandoned{Service: s.Name, Host: h.Name, Data: own.Mount(), Instead: own.Mount(), Rival: own.Host})
 			}
 		}
 	}

@@ -64,6 +64,13 @@ func TestData(t *testing.T) {
 		"tmpfs":                {keys: "tmpfs: [/data]", a: ran(volume(anonymous))},
 		"dropped source code":  {a: ran(directory("/srv/shop"))},
 		"shared by all hosts":  {keys: "volumes: [{type: bind, source: /mnt/nfs, target: /data, x-shared: any}]", a: filled(directory("/mnt/nfs"))},
+		"two copies": {
+			top: "name: shop", keys: named, a: filled(volume("shop_db")), b: filled(volume("shop_db")), want: "shop_db on a; leaves shop_db on b",
+		},
+		"outdated volume": {
+			top: "name: shop", keys: named, want: "shop_db on a as 0123; leaves /opt/live on a",
+			a: preflight.Findings{Filled: []state.Mount{volume("shop_db"), directory("/opt/live")}, Containers: ran(directory("/opt/live")).Containers},
+		},
 		"excluded host": {
 			top: "name: shop", keys: named + `, deploy: {placement: {constraints: ["node.hostname == a"]}}`,
 			b: filled(volume("shop_db")), want: "leaves shop_db on b",
@@ -92,7 +99,8 @@ func TestServicesThatShareDataGetOneHost(t *testing.T) {
 	r := revision(t, `{name: shop, volumes: {db: {}, own: {}}, services: {
   api: {image: api, volumes: ["db:/data"]}, db: {image: db, volumes: ["db:/data", "own:/own"]}}}`)
 	imports, abandoned := r.Data(map[string]preflight.Findings{"a": filled(volume("shop_db")), "b": filled(volume("shop_db"), volume("shop_own"))})
-	if len(imports) != 2 || imports[0].Host != imports[1].Host || len(abandoned) != 1 {
+	// Each service has a rival copy on b, and db's other volume is only there.
+	if len(imports) != 2 || imports[0].Host != imports[1].Host || len(abandoned) != 3 {
 		t.Errorf("got %+v, and %v", imports, abandoned)
 	}
 }
