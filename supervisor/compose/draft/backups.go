@@ -95,10 +95,14 @@ func (c *conversion) dataOf(s service) []state.Mount {
 		}
 	}
 	return slices.DeleteFunc(all, func(m state.Mount) bool {
-		_, isFile := disk{c.src.Options.FS}.read(m.Source)
+		isFile := m.Type == "bind" && (disk{c.src.Options.FS}.isFile(m.Source) || databaseFile.MatchString(m.Source))
 		isCode := m.Source == c.src.Options.Dir || (sourcePath.MatchString(m.Target) && strings.HasPrefix(m.Source, c.src.Options.Dir+"/"))
-		isConfiguration := strings.HasPrefix(m.Target, "/etc/") || (m.Type == "bind" && isFile && !databaseFile.MatchString(m.Source))
-		return isCode || isConfiguration || state.IsScratchPath(m.Target) || derivedPath.MatchString(m.Target) || state.IsSystemPath(m)
+		if isFile && databaseFile.MatchString(m.Source) {
+			c.actionf("%s has no backup, because it is mounted as a single file: mount its directory instead, and add x-backup", m.Target)
+		}
+		isOfHost := strings.HasPrefix(m.Target, "/etc/") || state.IsSystemPath(m) || m.Contains(state.Mount{Type: "bind", Source: backupDir})
+		isDerived := state.IsScratchPath(m.Target) || derivedPath.MatchString(m.Target)
+		return isFile || isCode || isOfHost || isDerived
 	})
 }
 

@@ -30,6 +30,14 @@ func (d disk) read(name string) (string, bool) {
 	return string(data), err == nil
 }
 
+func (d disk) isFile(name string) bool {
+	if d.FS == nil {
+		return false
+	}
+	info, err := fs.Stat(d.FS, strings.TrimPrefix(name, "/"))
+	return err == nil && !info.IsDir()
+}
+
 // placed is a file or directory of the host and its path in a container.
 type placed struct{ source, target string }
 
