@@ -46,6 +46,7 @@ func TestPasswordRotation(t *testing.T) {
 		return "name: " + project + "\nservices:\n" + postgresService("db", database, "1", "") + `  web:
     image: ` + app + `
     environment: {DATABASE_URL: "postgres://${APP_USER:-app}:${APP_PASSWORD:-old-password}@db/postgres"}
+    tmpfs: [/data]
     deploy: {replicas: 2, update_config: {monitor: 10ms}}
     x-ingress: {hosts: [_], port: 4000, health: {path: /up, every: 1s}}
 `

@@ -24,7 +24,7 @@ func pgBouncerRecipe(t *testing.T) string {
 		t.Fatalf("found no compose file: %v", err)
 	}
 	services := regexp.MustCompile(`image: \S+/pgbouncer:\S+`).ReplaceAllLiteralString(string(recipe[1]), "image: "+stacks.StandIn(t, "pgbouncer"))
-	services = strings.Replace(services, "acme/web:1", buildAppWithPsql(t)+"\n    x-ingress: {hosts: [_], port: 4000, health: {path: /up}}", 1)
+	services = strings.Replace(services, "acme/web:1", buildAppWithPsql(t)+"\n    tmpfs: [/data]\n    x-ingress: {hosts: [_], port: 4000, health: {path: /up}}", 1)
 	// PostgreSQL reserves three connections for superusers, which leaves the 30 that the recipe states.
 	database := strings.Replace(postgresService("db", dbtest.PostgresImage(t), "1", ""), "fsync=off", "fsync=off, -c, max_connections=33", 1)
 	return "services:\n" + database + services

@@ -144,7 +144,7 @@ func TestProjectTravelsWithRevision(t *testing.T) {
 	l.reboot()
 	l.has("custodian", "/run/secrets/password", "second-m4rker")
 
-	l.succeeds("taking back variables: RELEASE\ntaking back files: my.conf, password.txt", "rollback", "1")
+	l.succeeds("taking back variables: RELEASE\ntaking back files: my.conf, password.txt", "rollback", "1", "--readmit")
 	l.has("custodian", "/run/secrets/password", "first-m4rker")
 	if err := l.Stop(); err != nil {
 		t.Fatal(err)

@@ -123,6 +123,7 @@ func (s orderShop) file(version int) string {
     environment: {ORDER: @ORDER}
     depends_on: {@DB-migrate: {condition: service_completed_successfully}}
     x-ingress: {hosts: [orders.test], port: 4000}
+    tmpfs: [/data]
     deploy: {replicas: 2, @DEPLOY}
 `)
 }

@@ -24,6 +24,7 @@ const pooled = `services:
     entrypoint: [sh, -c, "for n in 1 2 3 4; do sleep 3600 | psql -h pooled-pg -U postgres & done; while :; do :; done"]
     x-database: false
     stop_signal: SIGKILL
+    tmpfs: [/var/lib/postgresql/data]
     depends_on: {pooled-pg: {condition: service_healthy}}
     deploy: {resources: {limits: {cpus: "0.1"}}}
     x-autoscale: {min: 1, max: %[2]d}

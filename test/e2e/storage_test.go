@@ -145,6 +145,8 @@ func TestImageVolumeSurvivesDeployAndRollback(t *testing.T) {
     command: [sleep, "1000"]
     init: true
     x-database: false
+    ` + dbtest.ForPostgresImage("tmpfs: [/var/lib/postgresql/data]") + `
+    volumes: [/var/cache/app]
     environment: {VERSION: "` + version + `"}
     deploy: {replicas: 2, update_config: {monitor: 10ms, parallelism: 2}}
 volumes: {db: {}}
@@ -169,6 +171,7 @@ volumes: {db: {}}
 	s.wantRows("parent", 1)
 	s.eventually("the scratch volume is removed", func() string { return s.docker("volume", "ls", "-q", "-f", "name="+scratch) })
 	s.run("", exitRejected, []string{"anonymous volume"}, "scale", "bare", "2")
+	s.run(strings.Replace(file(s.project(), "2"), "tmpfs: [", "tmpfs: [/other", 1), exitRejected, []string{"services.scaled: ", "tmpfs: ["}, "deploy", "-f", "-")
 
 	s.addRow("bare")
 	s.run("", 0, nil, "rollback")

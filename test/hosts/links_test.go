@@ -28,11 +28,12 @@ const pair = `services:
     <<: *database
     image: supervisord-test/redis:1
     command: [redis-server, --protected-mode, "no", --save, ""]
-    ports: ["16379:6379"]
+    ports: ["0.0.0.0:16379:6379"]
   twins:
     image: supervisord-test/redis:1
     command: [redis-server, --protected-mode, "no", --save, ""]
     networks: [data]
+    tmpfs: [/data]
     deploy: {replicas: 2, placement: {constraints: [node.hostname != h3], max_replicas_per_node: 1}}
   client: &client
     image: supervisord-test/postgres:1

@@ -28,6 +28,7 @@ const shared = `
     environment: &client {PGPASSWORD: secret, PGUSER: postgres, PGDATABASE: app}
     volumes: ["/etc/hostname:/host:ro"]
     stop_grace_period: 1s
+    tmpfs: [/data]
     x-database: false
     deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {order: stop-first}}
 `

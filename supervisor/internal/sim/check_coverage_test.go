@@ -37,7 +37,7 @@ func unreached() map[string]string {
 			"pass demand",
 		},
 		"operators act below the API":               {"add_api_token", "revoke_api_token", "sign_out_browsers", "record_audit", "silence_alerts"},
-		"no project is adopted from docker compose": {"survey", "adopt", "finish_adoption", "return_adopted", "ignore_foreign"},
+		"no project is adopted from docker compose": {"survey", "adopt", "finish_adoption", "return_adopted", "ignore_foreign", "import_storage"},
 		"the modeled CA needs no keys, ACME storage or renewal windows": {
 			"sealed", "set_seal_key", "put_blob", "delete_blob", "plan_renewal",
 		},
