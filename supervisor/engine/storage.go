@@ -230,18 +230,15 @@ func (e *Engine) checkRestart(ctx context.Context, c container.InspectResponse) 
 	if e.records == nil || c.Config.Labels[LabelService] == "" {
 		return nil
 	}
-	own := slices.DeleteFunc(slices.Clone(e.records.Expected()), func(v state.Storage) bool { return v.Service != c.Config.Labels[LabelService] })
-	if err := e.checkDirectories(ctx, own); err != nil {
-		return err
-	}
 	var mounted []state.Mount
 	for _, m := range c.Mounts {
-		if m.Type == mount.TypeBind {
-			mounted = append(mounted, state.Mount{Type: string(m.Type), Source: m.Source, ReadOnly: !m.RW})
-		}
+		mounted = append(mounted, state.Mount{Type: string(m.Type), Source: cmp.Or(m.Name, m.Source), ReadOnly: !m.RW})
 	}
 	s := state.Service{Stateful: true, Container: state.Container{Mounts: mounted}}
 	needed := slices.DeleteFunc(slices.Clone(e.records.Expected()), func(v state.Storage) bool { return !state.Spec{}.Needs(s, v.Mount()) })
+	if err := e.checkDirectories(ctx, needed); err != nil {
+		return err
+	}
 	return e.checkExists(ctx, c.Image, needed)
 }
 

@@ -21,9 +21,14 @@ type defect struct {
 // knownDefects maps the name of an invariant to the open defect that violates it. Such a violation is
 // counted, fails no test and does not end its run. Deleting an entry turns its check into a guard.
 func knownDefects() map[string]defect {
-	all := releaseDefects()
-	maps.Copy(all, storageDefects())
-	return all
+	return map[string]defect{
+		"returning-host-binds-clients": {
+			"A host that returns from a partition binds sticky clients to its own instances, and the other hosts move those clients.",
+			inTurn(3, siteProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, sticky: {cookie: session}}"}),
+				// The defect needs a race, which not every return has.
+				slices.Repeat([]step{{action: "partition", service: "web", during: atRest, lasts: 90 * time.Second}}, 6)...),
+		},
+	}
 }
 
 func isKnownDefect(invariant string) bool {
@@ -67,27 +72,6 @@ func TestSimKnownDefects(t *testing.T) {
 					"If the defect is fixed, delete its entry and move the example to directedScenarios.", name, d.symptom, d.example)
 			}
 		})
-	}
-}
-
-func releaseDefects() map[string]defect {
-	return map[string]defect{
-		"returning-host-binds-clients": {
-			"A host that returns from a partition binds sticky clients to its own instances, and the other hosts move those clients.",
-			inTurn(3, siteProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, sticky: {cookie: session}}"}),
-				step{action: "partition", service: "web", during: atRest, lasts: 90 * time.Second}),
-		},
-	}
-}
-
-func storageDefects() map[string]defect {
-	nested := dataProject(map[string]string{"files": "[/srv/files:/data]", "db": "[/srv/files/db:" + postgresDirectory + "]"})
-	unmount := step{action: "unmount", service: "db", n: 1, lasts: time.Minute}
-	return map[string]defect{
-		"runs-above-empty-mount-point": {
-			"A service starts without the data of a database in a subdirectory, if the missing disk leaves an empty mount point.",
-			inTurn(1, nested, unmount),
-		},
 	}
 }
 

@@ -206,11 +206,17 @@ func (h *dataHost) missingStorage(l agent.Launch) error {
 		}
 	}
 	for _, s := range l.Storage {
-		if s.Filled && s.Service == l.Service && h.contents(mountAt(l.Spec.Mounts, s.Target)).count() == 0 {
+		isEmptied := s.Filled && s.Service == l.Service && h.contents(mountAt(l.Spec.Mounts, s.Target)).count() == 0
+		if isEmptied || h.isMountPoint(s) {
 			return &agent.MissingStorageError{Storage: s, Fault: state.StorageEmpty}
 		}
 	}
 	return nil
+}
+
+// isMountPoint reports whether an empty mount point has taken the place of a recorded directory.
+func (h *dataHost) isMountPoint(s state.Storage) bool {
+	return s.Directory != "" && h.unmounted.exists(pathOf(s.Mount())) && h.contents(s.Mount()).count() == 0
 }
 
 // canStart fails a launch that was in progress when a recorded directory went missing. Docker checks again at
@@ -222,7 +228,7 @@ func (d *dataModel) canStart(container string) error {
 		return nil
 	}
 	for _, s := range k.launch.Storage {
-		if s.Type == "bind" && !k.host.exists(s.Mount()) {
+		if s.Type == "bind" && (!k.host.exists(s.Mount()) || k.host.isMountPoint(s)) {
 			return fmt.Errorf("bind source path does not exist: %s", s.Source)
 		}
 	}
@@ -232,7 +238,7 @@ func (d *dataModel) canStart(container string) error {
 // lacksRecorded reports whether recorded storage that overlaps with m is missing.
 func (h *dataHost) lacksRecorded(m state.Mount) bool {
 	return slices.ContainsFunc(h.model.cluster.ExpectedStorage(h.name), func(s state.Storage) bool {
-		return m.Overlaps(s.Mount()) && !h.exists(s.Mount())
+		return m.Overlaps(s.Mount()) && (!h.exists(s.Mount()) || h.isMountPoint(s))
 	})
 }
 
@@ -341,10 +347,13 @@ func (d *dataModel) withStorage(c agent.Container) agent.Container {
 	defer d.lock()()
 	c.Mounts = nil
 	if k, exists := d.containers[c.ID]; exists {
-		c.Identity.Hostname = k.hostname()
+		c.Identity = state.Identity{Hostname: k.hostname(), Directories: map[string]string{}}
 		for _, m := range k.mounts {
 			if !m.ReadOnly {
 				c.Mounts = append(c.Mounts, state.Mount{Type: m.Type, Source: m.Source, Target: m.Target})
+			}
+			if c.Running && !k.host.unmounted.exists(pathOf(m)) {
+				c.Identity.Directories[m.Target] = "on its disk"
 			}
 		}
 	}

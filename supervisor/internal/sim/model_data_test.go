@@ -272,11 +272,8 @@ func (d *dataModel) checkContents(k *dataContainer) {
 	if !i.Active() || i.Role == state.RoleStandby {
 		return
 	}
-	nested, emptied := d.unmountedBelow(k)
-	if emptied.count() > 0 {
-		d.fail("runs-above-empty-mount-point", "%s runs on %s without %s in a subdirectory", i.Name, i.Host, d.describe(emptied))
-	}
-	excused := d.givenUp.union(emptied).union(d.awaitingRecovery(k)).union(d.abandonedBelow(k))
+	nested := d.unmountedBelow(k)
+	excused := d.givenUp.union(d.awaitingRecovery(k)).union(d.abandonedBelow(k))
 	if nested.count() > 0 {
 		d.fail("shared-storage", "%s runs on %s without %s in a subdirectory", i.Name, i.Host, d.describe(nested))
 		return
@@ -322,22 +319,18 @@ func (d *dataModel) abandonedBelow(k *dataContainer) (all writeSet) {
 }
 
 // unmountedBelow returns the writes that a container lacks because another service's subdirectory of
-// its storage is unmounted: those whose directory is absent, and those whose mount point is left.
-func (d *dataModel) unmountedBelow(k *dataContainer) (absent, emptied writeSet) {
+// its storage is unmounted.
+func (d *dataModel) unmountedBelow(k *dataContainer) (absent writeSet) {
 	for _, c := range d.claims {
 		for _, m := range k.mounts {
 			if c.service == k.launch.Service || m.Source == c.mount.Source || !m.Contains(c.mount) {
 				continue
 			}
 			missing := c.writes.intersect(k.host.unmounted.contents("")).without(d.givenUp).without(k.host.contents(m))
-			if k.host.exists(c.mount) {
-				emptied = emptied.union(missing)
-			} else {
-				absent = absent.union(missing)
-			}
+			absent = absent.union(missing)
 		}
 	}
-	return absent, emptied
+	return absent
 }
 
 // commit follows the commands with which operators give up data, and those of backups.

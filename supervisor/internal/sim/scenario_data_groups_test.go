@@ -51,6 +51,10 @@ func TestSimDataGroups(t *testing.T) {
 				on("move"), step{action: "failover", service: "files", after: 30 * time.Second, lasts: time.Minute}),
 			eventReached(state.EventDataStays),
 		},
+		"empty mount point in a subdirectory": {
+			inTurn(1, dataProject(map[string]string{"files": "[/srv/files:/data]", "db": "[/srv/files/db:" + postgresDirectory + "]"}),
+				step{action: "unmount", service: "db", n: 1, lasts: time.Minute}), "report_storage",
+		},
 		"missing directory without a leader": {unmountedWithoutLeader(files("[/srv/files:/data]"), "files", 0), "record_storage"},
 		"volume outside a dump":              {inTurn(1, dumped, on("backup")), eventReached(state.EventBackupDone)},
 	} {
