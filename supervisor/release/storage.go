@@ -49,7 +49,7 @@ func (r *Releases) checkVolatile(ctx context.Context, c state.Cluster, spec stat
 		return nil
 	}
 	return &exchange.Error{
-		Status: http.StatusUnprocessableEntity, Message: strings.Join(problems, "; "), Hint: "nothing was changed; " + strings.Join(remedies, "; "),
+		Status: http.StatusConflict, Message: strings.Join(problems, "; "), Hint: "nothing was changed; " + strings.Join(remedies, "; "),
 	}
 }
 
