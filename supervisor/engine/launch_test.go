@@ -76,7 +76,7 @@ func TestALaunchedContainerServesOnItsAddress(t *testing.T) {
 		t.Errorf("process %d, address %q, started %s", c.PID, c.IP, c.StartedAt)
 	}
 	want := agent.Container{ID: c.ID, Name: l.Name, Instance: l.Instance, Service: "web", Revision: "r1", Running: true, PID: c.PID,
-		Port:    l.ContainerPort,
+		Port: l.ContainerPort, Identity: state.Identity{Hostname: c.ID[:12]},
 		Address: fmt.Sprintf("127.0.0.1:%d", l.HostPort), IP: c.IP, IPs: []string{c.IP}, CPULimit: .5, MemoryLimit: 64 << 20, StartedAt: c.StartedAt}
 	if diff := cmp.Diff(want, c); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

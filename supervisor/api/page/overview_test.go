@@ -66,6 +66,8 @@ func TestFailedLoadOffersRetry(t *testing.T) {
 		if r.URL.Path == "/ui/load.js" {
 			loads.Add(1)
 		}
+		// This proxy only injects faults. A forwarding header would make the daemon require a token.
+		r.Header["X-Forwarded-For"] = nil
 		proxy.ServeHTTP(w, r)
 	}))
 	t.Cleanup(front.Close)
