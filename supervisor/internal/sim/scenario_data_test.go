@@ -229,7 +229,8 @@ func drawSharer(g *generator) {
 	drawFiles(g)
 	switch {
 	case sourceOf(g) == "/srv/files" && g.project.of("db", "image") != "" && g.chance(0.5):
-		g.project.set("db", "volumes", "[/srv/files/postgres:"+postgresDirectory+"]")
+		g.project.set("db", "volumes", nestedDatabase)
+		separateStandby(g)
 	case g.chance(0.6):
 		g.project = g.project.with(sharerKeys(g))
 	}
@@ -392,6 +393,17 @@ func needStandby(g *generator) {
 	needDatabase(g)
 	needHosts(g)
 	g.project.set("db", "x-database.standby", "true")
+	separateStandby(g)
+}
+
+// nestedDatabase puts the database inside the directory of the service files.
+const nestedDatabase = "[/srv/files/postgres:" + postgresDirectory + "]"
+
+// separateStandby gives a database with a standby its own directory, because a file that shares it is rejected.
+func separateStandby(g *generator) {
+	if g.project.of("db", "x-database.standby") == "true" && g.project.of("db", "volumes") == nestedDatabase {
+		g.project.set("db", "volumes", "[/srv/postgres:"+postgresDirectory+"]")
+	}
 }
 
 func editStandby(g *generator) composeKeys {
