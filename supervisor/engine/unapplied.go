@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/supervisord/supervisord/internal/suggest"
@@ -61,7 +63,14 @@ func (e *Engine) unenforced(ctx context.Context, spec state.Spec) ([]string, err
 		if err != nil {
 			return nil, failure(ctx, err, "inspect network %s", want.Name)
 		}
-		if !found || got.Internal {
+		// After down, the helpers of service names leave a network a moment later than the instances.
+		attached := filters.NewArgs(filters.Arg("network", want.Name), filters.Arg("label", LabelInstance))
+		instances, err := e.api().ContainerList(short, container.ListOptions{Filters: attached})
+		if err != nil {
+			return nil, failure(ctx, err, "list the containers of network %s", want.Name)
+		}
+		willBeReplaced := got.Labels[LabelCluster] == e.cluster && len(instances) == 0
+		if !found || got.Internal || willBeReplaced {
 			delete(spec.Networks, key)
 		}
 	}
