@@ -12,7 +12,7 @@ import (
 // cannot apply a command that it does not support, so a command is proposed
 // only once every host in the cluster supports it. During a rolling upgrade,
 // new features wait for the last host.
-const Format = stateformat.SafeDefaults
+const Format = stateformat.ExactDeploys
 
 // Formats that other modules can pass to Supports. This module uses the names in package stateformat.
 const (

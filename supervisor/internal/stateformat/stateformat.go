@@ -64,4 +64,6 @@ const (
 	ImageFiles = 22
 	// SafeDefaults adds the hostnames of stateful services, and backups before migrations.
 	SafeDefaults = 23
+	// ExactDeploys adds what makes a deploy's result agree with its files.
+	ExactDeploys = 24
 )
