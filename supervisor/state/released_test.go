@@ -23,7 +23,7 @@ import (
 func releasedLists() map[int]string {
 	return map[int]string{
 		17: "89ea83747694d4ac", 18: "0b24b09754e62a03", 19: "31cb2ee7d854ccb8",
-		20: "bfcb32990261f693", 21: "f7c6e35e8c899aff", 22: "6f8cb19bc24a1bb1",
+		20: "bfcb32990261f693", 21: "f7c6e35e8c899aff", 22: "6f8cb19bc24a1bb1", 23: "0b94e946bb963058",
 	}
 }
 
