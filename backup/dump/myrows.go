@@ -13,30 +13,34 @@ import (
 	"unicode/utf8"
 )
 
-// The server prints six digits of a FLOAT, and the dump tool cannot ask for more. The rows of a database
-// with such a column are therefore read here. That applies to all of its tables, so that they come from
-// one snapshot even if the server could not be locked.
+// The dump tool rounds a FLOAT to six digits, and its snapshot does not cover tables without transactions. The rows
+// of a database with either are therefore read here. That applies to all of its tables, so that they come from
+// one moment even if the server cannot be locked.
 
-// myColumn is a stored column of a table.
+// myColumn is a stored column of a table. Its flags are 0 or 1.
 type myColumn struct {
 	Table string `json:"table"`
 	Name  string `json:"name"`
 	Type  string `json:"type"`
-	// Rounded is 1 for a FLOAT without a scale, and Versioned is 1 if the table has a history.
-	Rounded   int `json:"rounded"`
-	Versioned int `json:"versioned"`
+	// Rounded marks a FLOAT without a scale, and Period the start or end of a row's version.
+	Rounded int `json:"rounded"`
+	Period  int `json:"period"`
+	// History marks a table with a history that the server can load, and Locked a table without transactions.
+	History int `json:"history"`
+	Locked  int `json:"locked"`
 }
 
 // myColumns lists the stored columns of a database. Like the dump tool, it skips the tables whose
-// rows are stored elsewhere.
+// rows are stored elsewhere. MariaDB can load a history since version 10.11.
 func myColumns(ctx context.Context, s *session, database string) ([]myColumn, error) {
 	db := quoteMy(database)
 	lines, err := s.ask(ctx, `SELECT JSON_OBJECT('table', c.TABLE_NAME, 'name', COLUMN_NAME, 'type', DATA_TYPE,
-	'rounded', IF(DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL, 1, 0), 'versioned', IF(TABLE_TYPE = 'BASE TABLE', 0, 1))
+	'rounded', IF(DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL, 1, 0), 'period', IF(EXTRA LIKE '%STORED%', 1, 0),
+	'history', IF(TABLE_TYPE = 'BASE TABLE', 0, 0 /*M!101100 + 1 */), 'locked', IF(UPPER(ENGINE) IN ('MYISAM', 'ARIA', 'CSV', 'ARCHIVE'), 1, 0))
 FROM information_schema.COLUMNS c JOIN information_schema.TABLES t ON CAST(t.TABLE_NAME AS BINARY) = CAST(c.TABLE_NAME AS BINARY)
 WHERE c.TABLE_SCHEMA = `+db+` AND t.TABLE_SCHEMA = `+db+` AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED')
 	AND UPPER(ENGINE) NOT IN ('MRG_MYISAM', 'FEDERATED', 'CONNECT', 'OQGRAPH', 'SPIDER')
-	AND EXTRA NOT LIKE '%VIRTUAL%' AND EXTRA NOT LIKE '%STORED%'
+	AND EXTRA NOT LIKE '%VIRTUAL%' AND (EXTRA NOT LIKE '%STORED%' /*M!101100 OR GENERATION_EXPRESSION IN ('ROW START', 'ROW END') */)
 ORDER BY CAST(c.TABLE_NAME AS BINARY), ORDINAL_POSITION;`)
 	if err != nil {
 		return nil, fmt.Errorf("list columns: %w", err)
@@ -44,27 +48,33 @@ ORDER BY CAST(c.TABLE_NAME AS BINARY), ORDINAL_POSITION;`)
 	return decode[myColumn](lines)
 }
 
-// exactTables groups by table the columns whose rows must be read here. It returns nil if the dump tool
-// loses no digit. It also names the columns that stay rounded, because only that tool dumps a table's history.
-func exactTables(columns []myColumn) (tables [][]myColumn, rounded []string) {
-	needed := false
-	for _, c := range columns {
-		last := len(tables) - 1
-		switch {
-		case c.Versioned == 1 && c.Rounded == 1:
-			rounded = append(rounded, c.Table+"."+c.Name)
-		case c.Versioned == 1:
-		case last >= 0 && tables[last][0].Table == c.Table:
-			tables[last] = append(tables[last], c)
-		default:
-			tables = append(tables, []myColumn{c})
+// exactTables groups columns by table, with the tables that must be locked apart. It returns
+// no table if the dump tool would be exact.
+func exactTables(columns []myColumn) (locked, transactional [][]myColumn) {
+	if !slices.ContainsFunc(columns, func(c myColumn) bool { return c.Rounded == 1 || c.Locked == 1 }) {
+		return nil, nil
+	}
+	for len(columns) > 0 {
+		end := 1
+		for end < len(columns) && columns[end].Table == columns[0].Table {
+			end++
 		}
-		needed = needed || (c.Rounded == 1 && c.Versioned == 0)
+		if table := withPeriod(slices.Clone(columns[:end])); table[0].Locked == 1 {
+			locked = append(locked, table)
+		} else {
+			transactional = append(transactional, table)
+		}
+		columns = columns[end:]
 	}
-	if !needed {
-		return nil, rounded
+	return locked, transactional
+}
+
+// withPeriod adds the implicit period of a table with a history.
+func withPeriod(table []myColumn) []myColumn {
+	if table[0].History == 0 || slices.ContainsFunc(table, func(c myColumn) bool { return c.Period == 1 }) {
+		return table
 	}
-	return tables, rounded
+	return append(table, myColumn{Name: "row_start", Type: "timestamp"}, myColumn{Name: "row_end", Type: "timestamp"})
 }
 
 // isNumbered reports whether the column's values are dumped as integers, which have no character set.
@@ -115,7 +125,8 @@ func (c myColumn) appendLiteral(sql, value []byte) []byte {
 const (
 	// myRowsHeader has the settings that the dump tool also loads its rows with.
 	myRowsHeader = "\nSET NAMES utf8mb4;\n" +
-		"SET time_zone = '+00:00', foreign_key_checks = 0, unique_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO';\n"
+		"SET time_zone = '+00:00', foreign_key_checks = 0, unique_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO'" +
+		" /*M!101100 , system_versioning_insert_history = 1 */;\n"
 	// myReadSettings lift the limits that would end or shorten the result for a large table.
 	myReadSettings = `SET SESSION character_set_results = binary, net_write_timeout = 86400, sql_select_limit = 18446744073709551615,
 	sql_big_selects = 1 /*M!100100 , max_statement_time = 0 */ /*!50708 , max_execution_time = 0 */;`
@@ -150,9 +161,15 @@ func dumpTable(ctx context.Context, s *session, columns []myColumn, to io.Writer
 	for _, c := range columns {
 		names = append(names, quoteName(c.Name))
 		selected = append(selected, c.selection())
+		if c.Period == 1 && c.Type != "timestamp" {
+			return errors.New("no dump can restore a history that is versioned by transaction IDs; use x-backup.engine: files")
+		}
 	}
 	table := quoteName(columns[0].Table)
 	insert := "INSERT INTO " + table + " (" + strings.Join(names, ", ") + ") VALUES "
+	if columns[0].History == 1 {
+		table += " FOR SYSTEM_TIME ALL"
+	}
 	query := fmt.Sprintf("SELECT 'row', %s FROM %s;\nSELECT '%s';\n", strings.Join(selected, ", "), table, s.mark)
 	if err := s.send(ctx, query); err != nil {
 		return err

@@ -7,15 +7,11 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/supervisord/supervisord/backup"
 )
 
-// mysql dumps the databases of a MySQL or MariaDB server as SQL, each in one
-// transaction. Tables of nontransactional storage engines are not consistent
-// with the rest.
+// mysql dumps the databases of a MySQL or MariaDB server as SQL, each as of one moment.
 type mysql struct {
 	tools
 	// preamble starts every session of a restore. See claim.
@@ -171,9 +167,7 @@ func (m *mysql) Dump(ctx context.Context, to io.Writer) (backup.Content, error) 
 	return c, out.end()
 }
 
-// dumpOne dumps one database. It counts in a transaction that sees the same
-// snapshot as the tool's, by blocking writes to the server until both have
-// started.
+// dumpOne dumps one database, and counts its rows in a transaction with the same snapshot.
 func (m *mysql) dumpOne(ctx context.Context, out *bundler, name string, c *backup.Content) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -200,16 +194,8 @@ func (m *mysql) dumpOne(ctx context.Context, out *bundler, name string, c *backu
 	if err != nil {
 		return err
 	}
-	tool := myTool{mysql: m, database: name, histograms: histograms, to: out.stream(member(name, dumpEnding))}
-	if err := tool.plan(ctx, counting, v.names, c); err != nil {
-		return err
-	}
-	still := m.hold(ctx)
-	defer still.release()
-	if _, err := counting.ask(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION WITH CONSISTENT SNAPSHOT;"); err != nil {
-		return err
-	}
-	exact, err := tool.dump(ctx, counting, still)
+	tool := myTool{mysql: m, database: name, histograms: histograms, views: v.names, to: out.stream(member(name, dumpEnding))}
+	exact, err := tool.dump(ctx, counting)
 	if err != nil {
 		return err
 	}
@@ -235,77 +221,77 @@ type myTool struct {
 	*mysql
 	database, histograms string
 	to                   *parts
-	// exact has the tables whose rows the tool does not dump.
-	exact [][]myColumn
-	// views, sequences and histories name the objects that are no plain tables.
-	views, sequences, histories []string
+	views                []string
 }
 
-// plan chooses the tables whose rows dumpRows reads, and adds to c what the dump will lack.
-func (t *myTool) plan(ctx context.Context, s *session, views []string, c *backup.Content) error {
-	t.views = views
+const myBeginSnapshot = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION WITH CONSISTENT SNAPSHOT;"
+
+// dump starts a transaction in the session and writes the dump. It reports whether the dump has the rows
+// that the transaction sees.
+func (t myTool) dump(ctx context.Context, s *session) (exact bool, err error) {
 	columns, err := myColumns(ctx, s, t.database)
 	if err != nil {
-		return err
+		return false, err
 	}
-	var rounded []string
-	if t.exact, rounded = exactTables(columns); len(rounded) > 0 {
-		c.Left = append(c.Left, fmt.Sprintf("digits after the sixth in the system-versioned FLOAT columns of database %s (%s): change them to DOUBLE",
-			t.database, strings.Join(rounded, ", ")))
+	if locked, transactional := exactTables(columns); len(locked)+len(transactional) > 0 {
+		return true, t.dumpExactly(ctx, s, locked, transactional)
 	}
-	if len(t.exact) == 0 {
-		return nil
+	// Writes are blocked until both transactions have started.
+	still := t.hold(ctx)
+	defer still.release()
+	if _, err := s.ask(ctx, myBeginSnapshot); err != nil {
+		return false, err
 	}
+	if err := t.call(ctx, myDump, releasing{t.to, still}); err != nil {
+		return false, err
+	}
+	return still.release(), t.to.flush()
+}
+
+// dumpExactly leaves only the definitions and the sequences to the dump tool.
+func (t myTool) dumpExactly(ctx context.Context, s *session, locked, transactional [][]myColumn) error {
 	tables, err := myTables(ctx, s, t.database)
 	if err != nil {
 		return fmt.Errorf("list tables: %w", err)
 	}
+	var sequences []string
 	for _, table := range tables {
-		switch table.Kind {
-		case "SEQUENCE":
-			t.sequences = append(t.sequences, table.Name)
-		case "SYSTEM VERSIONED":
-			t.histories = append(t.histories, table.Name)
+		if table.Kind == "SEQUENCE" {
+			sequences = append(sequences, table.Name)
 		}
-	}
-	return nil
-}
-
-// dump writes the dump, and reports whether it has the rows that the session's transaction sees.
-func (t myTool) dump(ctx context.Context, s *session, still *hold) (exact bool, err error) {
-	if len(t.exact) == 0 {
-		if err := t.call(ctx, myDump, still); err != nil {
-			return false, err
-		}
-		return still.release(), t.to.flush()
 	}
 	withoutRows := []string{"--no-data"}
-	if len(t.sequences)+len(t.histories) > 0 {
-		// Only MariaDB has these objects, and this option.
+	if len(sequences) > 0 {
+		// Only MariaDB has sequences, and this option.
 		withoutRows = nil
-		for _, columns := range t.exact {
+		for _, columns := range slices.Concat(locked, transactional) {
 			withoutRows = append(withoutRows, "--ignore-table-data="+t.database+"."+columns[0].Table)
 		}
 	}
-	if err := t.call(ctx, myDumpPlain, still, append(withoutRows, "--skip-triggers")...); err != nil {
-		return false, err
+	err = t.dumpLocked(ctx, locked, func(ctx context.Context, to io.Writer) error {
+		if _, err := s.ask(ctx, myBeginSnapshot); err != nil {
+			return err
+		}
+		return t.call(ctx, myDumpPlain, to, append(withoutRows, "--skip-triggers")...)
+	})
+	if err != nil {
+		return err
 	}
-	exact = still.release() || len(t.histories) == 0
-	if err := dumpRows(ctx, s, t.exact, t.to); err != nil {
-		return false, err
+	if err := dumpRows(ctx, s, transactional, t.to); err != nil {
+		return err
 	}
 	// The triggers come last, so that loading the rows does not fire them.
-	onlyTriggers := append(t.ignoring(t.sequences), "--no-data", "--no-create-info", "--skip-routines", "--skip-events")
-	if err := t.call(ctx, myDumpPlain, still, onlyTriggers...); err != nil {
-		return false, err
+	onlyTriggers := append(t.ignoring(sequences), "--no-data", "--no-create-info", "--skip-routines", "--skip-events")
+	if err := t.call(ctx, myDumpPlain, t.to, onlyTriggers...); err != nil {
+		return err
 	}
-	return exact, t.to.flush()
+	return t.to.flush()
 }
 
-func (t myTool) call(ctx context.Context, script string, still *hold, options ...string) error {
-	whole := newMarked(t.to)
+func (t myTool) call(ctx context.Context, script string, to io.Writer, options ...string) error {
+	whole := newMarked(to)
 	args := slices.Concat([]string{t.database, whole.mark, t.histograms}, t.ignoring(t.views), options)
-	if err := t.run(ctx, script, nil, releasing{whole, still}, args...); err != nil {
+	if err := t.run(ctx, script, nil, whole, args...); err != nil {
 		return err
 	}
 	return whole.end()
@@ -316,62 +302,6 @@ func (t myTool) ignoring(tables []string) (options []string) {
 		options = append(options, "--ignore-table="+t.database+"."+name)
 	}
 	return options
-}
-
-const (
-	// lockWaitTimeout limits how long writers wait for a dump to start, since a long
-	// query may delay the lock.
-	lockWaitTimeout = 2 * time.Second
-	// maxLockTime is the maximum time the lock is held.
-	maxLockTime = 5 * time.Second
-)
-
-// hold is a lock that blocks writes to a server.
-type hold struct {
-	mu    sync.Mutex
-	s     *session
-	exact bool
-	end   *time.Timer
-}
-
-// hold acquires the lock. If that fails, nothing is held and the counts are not
-// exact.
-func (m *mysql) hold(ctx context.Context) *hold {
-	h := &hold{s: m.open(ctx, myAsk, "")}
-	_, err := h.s.ask(ctx, fmt.Sprintf("SET SESSION lock_wait_timeout = %d; FLUSH TABLES WITH READ LOCK;", int(lockWaitTimeout.Seconds())))
-	h.exact = err == nil
-	h.end = time.AfterFunc(maxLockTime, func() { h.close(false) })
-	return h
-}
-
-// release releases the lock and reports whether it was held until the first
-// call of release.
-func (h *hold) release() bool { return h.close(true) }
-
-func (h *hold) close(inTime bool) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.s != nil {
-		h.s.close()
-		h.s = nil
-		h.end.Stop()
-		h.exact = h.exact && inTime
-	}
-	return h.exact
-}
-
-// releasing releases the lock on the first bytes of a dump. The tool writes
-// them when its buffer is full or it exits, so its transaction has started by
-// then.
-type releasing struct {
-	io.Writer
-	held *hold
-}
-
-// Write implements io.Writer.
-func (r releasing) Write(p []byte) (int, error) {
-	r.held.release()
-	return r.Writer.Write(p)
 }
 
 func quoteMy(text string) string {

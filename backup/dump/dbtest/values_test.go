@@ -1,7 +1,6 @@
 package dbtest
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump"
@@ -37,6 +36,15 @@ INSERT IGNORE INTO floats SELECT (RAND(seq) - 0.5) * POW(10, CAST(seq % 70 AS SI
 			myValues + floats,
 			"CHECKSUM TABLE kinds, Kinds, floats; SELECT * FROM past FOR SYSTEM_TIME ALL ORDER BY n; SELECT NEXTVAL(tickets) > 1;",
 		},
+		"FLOAT with a history": {
+			`CREATE TABLE implicit (id int PRIMARY KEY, f float) WITH SYSTEM VERSIONING;
+CREATE TABLE explicit (since timestamp(6) AS ROW START INVISIBLE, till timestamp(6) AS ROW END INVISIBLE, f float, twice float AS (f * 2) STORED,
+	PERIOD FOR SYSTEM_TIME (since, till)) WITH SYSTEM VERSIONING ENGINE = Aria;
+INSERT INTO implicit VALUES (1, 1234567); UPDATE implicit SET f = 1234568;
+INSERT INTO explicit (f) VALUES (1234567), (7654321); DELETE FROM explicit WHERE f > 7e6; SET GLOBAL time_zone = '+05:30';`,
+			`SET time_zone = '+00:00'; SELECT f * 1e0, row_start, row_end FROM implicit FOR SYSTEM_TIME ALL ORDER BY f;
+SELECT f * 1e0, twice * 1e0, since, till FROM explicit FOR SYSTEM_TIME ALL ORDER BY f;`,
+		},
 		"only FLOAT": {floats, "CHECKSUM TABLE floats; SELECT f * 1e0 FROM floats WHERE f BETWEEN 1234560 AND 1234580 ORDER BY f;"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -46,13 +54,41 @@ INSERT IGNORE INTO floats SELECT (RAND(seq) - 0.5) * POW(10, CAST(seq % 70 AS SI
 			read := c.read + "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'shop';"
 			before := sql(read)
 			b := store(t, server, dump.Options{Engine: "mariadb"})
-			if left := strings.Join(b.content.Left, "\n"); strings.Contains(left, "FLOAT") {
-				t.Errorf("the backup lacks %s", left)
-			}
 			b.restore(server)
 			expect(t, "invariant: values", before, sql(read))
 		})
 	}
+}
+
+// A writer adds each number to three tables in turn, so no table may be ahead of an earlier one.
+func TestMariaDBDumpsTablesWithoutTransactionsAtOneMoment(t *testing.T) {
+	t.Parallel()
+	server := StartContainer(t, "512m", "mariadbd")
+	sql := func(text string) string { return server.Must(text, "mariadb", "-BN", "shop") }
+	sql(`CREATE SEQUENCE tickets; CREATE TABLE a (n int) ENGINE = MyISAM; CREATE TABLE b (n int); CREATE TABLE c (n int) ENGINE = Aria;
+CREATE TABLE bulk ENGINE = MyISAM SELECT seq FROM seq_1_to_200000;
+SET GLOBAL event_scheduler = ON;
+DELIMITER //
+CREATE EVENT mysql.writer ON SCHEDULE AT NOW() DO WHILE @@event_scheduler = 'ON' DO
+	INSERT INTO shop.a VALUES (1); INSERT INTO shop.b VALUES (1); INSERT INTO shop.c VALUES (1); DO SLEEP(0.001);
+END WHILE//
+WHILE NOT EXISTS (SELECT * FROM c) DO DO SLEEP(0.1); END WHILE//`)
+	b := store(t, server, dump.Options{Engine: "mariadb"})
+	sql("SET GLOBAL event_scheduler = OFF; DO SLEEP(1);")
+	b.restore(server)
+	got := sql(`SELECT IF(c > 0 AND a >= b AND b >= c AND a <= c + 1, 'consistent', CONCAT_WS(' ', a, b, c))
+FROM (SELECT (SELECT COUNT(*) FROM a) a, (SELECT COUNT(*) FROM b) b, (SELECT COUNT(*) FROM c) c) counts;`)
+	expect(t, "invariant: row counts", "consistent", got)
+}
+
+// A failover therefore loses no more than a crash of a server without a standby.
+func TestPostgresEmptiesUnloggedTablesAfterACrash(t *testing.T) {
+	t.Parallel()
+	c := StartContainer(t, "256m", "postgres")
+	sql := func(text string) string { return c.Must(text, "psql", "-XAtq", "-U", "postgres", "shop") }
+	expect(t, "rows before", "1", sql("CREATE UNLOGGED TABLE carts AS SELECT 1; CHECKPOINT; SELECT count(*) FROM carts;"))
+	c.Crash()
+	expect(t, "rows after", "0", sql("SELECT count(*) FROM carts;"))
 }
 
 // The server's settings make text represent these values badly.
