@@ -61,7 +61,7 @@ func checkEngineKeys(r *report, p place, v *value, b *state.Backup) {
 	const files, restic, command = state.EngineFiles, state.EngineRestic, state.EngineCommand
 	engines := map[string][]string{
 		"volumes": {files, restic, command}, "check": {files, restic, command},
-		"consistency": {files}, "max_pause": {files}, "restic_image": {restic},
+		"consistency": {files}, "max_pause": {files, restic}, "restic_image": {restic},
 		"dump": {command}, "restore": {command}, "ready": {command},
 	}
 	for _, key := range v.names {

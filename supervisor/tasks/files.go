@@ -110,6 +110,8 @@ type filesDumper struct {
 	places  []state.Mount
 	request volumetool.Request
 	notes   []string
+	// live is set if the files may include a database although they are read while in use.
+	live bool
 }
 
 // Extension implements backup.Dumper.
@@ -117,12 +119,25 @@ func (*filesDumper) Extension() string { return ".tar" }
 
 // Dump implements backup.Dumper.
 func (d *filesDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, error) {
+	began := time.Now()
 	result, err := d.helper.tool(ctx, d.request, nil, to)
+	if err == nil && d.live {
+		err = d.checkUnwritten(ctx, began)
+	}
 	content := backup.Content{Engine: state.EngineFiles, Left: append(d.notes, result.Notes...)}
 	for n, tree := range result.Trees {
 		content.Tables = append(content.Tables, backup.Table{Database: d.places[n].Source, Name: d.places[n].Target, Rows: tree.Files, Sum: tree.Sum})
 	}
 	return content, err
+}
+
+// checkUnwritten fails if a database has changed during a live copy.
+func (d *filesDumper) checkUnwritten(ctx context.Context, since time.Time) error {
+	found, err := d.helper.tool(ctx, volumetool.Request{Op: volumetool.OpFindWritten, Roots: d.request.Roots, Since: since}, nil, nil)
+	if err != nil || found.Database == "" {
+		return err
+	}
+	return fmt.Errorf("the database %.200q changed while it was copied, so the copy may be damaged; set x-backup.consistency to pause", found.Database)
 }
 
 // captureAttempts is how often a capture is tried if files change although their writers are
@@ -142,7 +157,7 @@ func (d *filesDumper) prepare(ctx context.Context, w *work, s state.Service) (re
 		}
 		remark = fmt.Sprintf(" because of the database %.200q", found.Database)
 	}
-	if how == state.ConsistencyLive {
+	if d.live = how == state.ConsistencyLive; d.live {
 		return "", nil
 	}
 	w.progress.Enter("copy")
@@ -167,20 +182,36 @@ func (d *filesDumper) prepare(ctx context.Context, w *work, s state.Service) (re
 		case !errors.Is(err, volumetool.ErrChanged):
 			return "", err
 		case attempt == captureAttempts:
-			return "", fmt.Errorf("%w: its writer is not one of the cluster's containers on this host; stop the writer, or set x-backup.consistency to live", err)
+			return "", fmt.Errorf("%w: %s", err, foreignWriter)
 		}
 	}
 }
 
-func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Request, limit time.Duration) (time.Duration, error) {
-	k := d.helper.tools
-	c, _ := k.Cluster.Current()
+// foreignWriter explains a change of files during a pause.
+const foreignWriter = "its writer is not one of the cluster's containers on this host; stop the writer, or dump its data with engine command"
+
+// checkPausable fails if an instance on another host writes to the storage.
+func (h *hostTools) checkPausable(places []state.Mount) error {
+	c, _ := h.Cluster.Current()
 	for i := range c.Instances.Values() {
 		s, _ := c.Service(i.Service)
-		writes := slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(d.places, m.Overlaps) })
-		if writes && i.Host != k.Host && i.Active() && !s.HasHome() && !s.Global {
-			return 0, fmt.Errorf("%s writes to the same storage from host %s and cannot be paused; set x-backup.consistency to live", i.Name, i.Host)
+		writes := slices.ContainsFunc(s.Container.Mounts, func(m state.Mount) bool { return !m.ReadOnly && slices.ContainsFunc(places, m.Overlaps) })
+		if writes && i.Host != h.Host && i.Active() && !s.HasHome() && !s.Global {
+			return fmt.Errorf("%s writes to the same storage from host %s and cannot be paused; dump its database with engine command, "+
+				"or set x-backup.consistency to live if it has none", i.Name, i.Host)
 		}
+	}
+	return nil
+}
+
+func errPauseEnded(limit time.Duration) error {
+	return fmt.Errorf("the changed files could not be copied within %s, so the pause was ended; raise x-backup.max_pause", limit)
+}
+
+func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Request, limit time.Duration) (time.Duration, error) {
+	k := d.helper.tools
+	if err := k.checkPausable(d.places); err != nil {
+		return 0, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ready := make(chan struct{})
@@ -213,7 +244,7 @@ func (d *filesDumper) capture(ctx context.Context, t state.Task, r volumetool.Re
 			d.notes = result.Notes
 			return failed
 		case <-limited.Done():
-			return cmp.Or(ctx.Err(), fmt.Errorf("the changed files could not be copied within %s, so the pause was ended; raise x-backup.max_pause", limit))
+			return cmp.Or(ctx.Err(), errPauseEnded(limit))
 		}
 	})
 }

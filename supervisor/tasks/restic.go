@@ -79,12 +79,13 @@ func (f resticFormat) store(ctx context.Context, c state.Cluster, w *work, job b
 		at.target = target.String()
 		err := withinReserve(ctx, at.target, func(ctx context.Context) error {
 			return f.withRepository(ctx, w.task, at, func(r repository) error {
-				s, err := r.backup(ctx, w.task, trees)
+				run := resticRun{hostTools: f.hostTools, repository: r, task: w.task, places: places, trees: trees}
+				s, paused, err := run.backup(ctx, c.Spec.Services[w.task.Service].Backup.Storage.MaxPause)
 				if err == nil {
 					// restic reports only the total number of files.
 					index.Snapshots = append(index.Snapshots, s.Snapshot)
 					index.content.Tables[0].Rows = s.Files
-					remark = fmt.Sprintf("; restic added %d bytes", s.Added)
+					remark = fmt.Sprintf("; restic added %d bytes%s", s.Added, paused)
 				}
 				return err
 			})

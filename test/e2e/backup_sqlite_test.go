@@ -45,13 +45,18 @@ func startLedger(t *testing.T, name string) *depot {
 	t.Helper()
 	build(t)
 	d := startDepot(t, toolImage(t, "sqlite3"), strings.Replace(ledgerFile, "ledger:\n", name+":\n", 1), 1)
+	d.awaitEntries(name)
+	return d
+}
+
+func (d *depot) awaitEntries(name string) {
+	d.t.Helper()
 	d.eventually("the writer has started", func() string {
 		if d.entries(name) == 0 {
 			return "no entries"
 		}
 		return ""
 	})
-	return d
 }
 
 // entries returns the number of committed entries, or 0 if the table does not exist yet.
@@ -173,4 +178,27 @@ func TestPauseEndsIfTheDaemonIsKilled(t *testing.T) {
 		t.Errorf("the container was replaced by %s", now)
 	}
 	d.tidy()
+}
+
+func TestWrittenSQLiteIsNeverCopiedLive(t *testing.T) {
+	testenv.Release(t)
+	t.Parallel()
+	build(t)
+	start := func(t *testing.T, keys string) *depot {
+		d := startDepot(t, toolImage(t, "sqlite3", "restic"), strings.Replace(ledgerFile, "engine: files, max_pause: 10m", keys, 1), 1)
+		d.awaitEntries("ledger")
+		return d
+	}
+	t.Run("restic", func(t *testing.T) {
+		d := start(t, "engine: restic, restic_image: IMAGE, max_pause: 10m")
+		id := d.backUp("ledger", `because of the database "1-data/ledger.db"`)
+		d.runs(0, "3 files in 1 volume", "backup", "verify", id)
+		snapshots, err := filepath.Glob(filepath.Join(d.dir, "*", "ledger", "restic-*", "snapshots", "*"))
+		if err != nil || len(snapshots) != 1 {
+			t.Errorf("the repository has the snapshots %q: %v", snapshots, err)
+		}
+	})
+	t.Run("live", func(t *testing.T) {
+		start(t, "engine: files, consistency: live").runs(1, "set x-backup.consistency to pause", "backup", "now", "ledger")
+	})
 }

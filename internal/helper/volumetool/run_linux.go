@@ -12,6 +12,8 @@ func (s *session) run(ctx context.Context) (r Result, err error) {
 	switch s.Op {
 	case OpFindDatabase:
 		r.Database, err = s.findDatabase()
+	case OpFindWritten:
+		r.Database, err = s.findWritten()
 	case OpPrecopy:
 		err = s.precopy()
 	case OpCapture:

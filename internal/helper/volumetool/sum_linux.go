@@ -11,9 +11,7 @@ import (
 	"hash"
 	"io"
 	"maps"
-	"path"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -120,48 +118,4 @@ func (s *session) summarize(roots []Root) ([]Tree, error) {
 		trees[n] = total.tree()
 	}
 	return trees, nil
-}
-
-var errFound = errors.New("found a database")
-
-// findDatabase returns the path of a file that shows that the trees hold a database, or "".
-func (s *session) findDatabase() (found string, err error) {
-	for _, root := range s.Roots {
-		w := walker{session: s, visit: func(f *file) error {
-			is, err := isDatabase(f)
-			if is {
-				found = path.Join(root.Name, f.Name)
-				err = errFound
-			}
-			return err
-		}}
-		if err := w.walk(root); errors.Is(err, errFound) {
-			break
-		} else if err != nil {
-			return "", err
-		}
-	}
-	return found, nil
-}
-
-// isDatabase recognizes SQLite and bbolt by their headers. It recognizes PostgreSQL, MySQL,
-// MongoDB, LMDB, DuckDB, LevelDB and RocksDB by the names of their files.
-func isDatabase(f *file) (bool, error) {
-	if f.kind() != unix.S_IFREG {
-		return false, nil
-	}
-	base := path.Base(f.Name)
-	if slices.Contains([]string{"PG_VERSION", "ibdata1", "WiredTiger", "data.mdb"}, base) || strings.HasPrefix(base, "MANIFEST-0") || path.Ext(base) == ".duckdb" {
-		return true, nil
-	}
-	// Both formats consist of pages of at least 512 bytes.
-	if f.Size == 0 || f.Size%512 != 0 {
-		return false, nil
-	}
-	head := make([]byte, 20)
-	if _, err := f.content.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
-		return false, err
-	}
-	const boltMagic = 0xED0CDAED
-	return string(head[:16]) == "SQLite format 3\x00" || binary.NativeEndian.Uint32(head[16:]) == boltMagic, nil
 }

@@ -32,6 +32,8 @@ type Op string
 const (
 	// OpFindDatabase sets Result.Database to a file of Roots that belongs to a database.
 	OpFindDatabase Op = "find-database"
+	// OpFindWritten is OpFindDatabase for a database that is older than Since and has changed after it.
+	OpFindWritten Op = "find-written"
 	// OpPrecopy copies the files of Roots to Stage while they are in use.
 	OpPrecopy Op = "precopy"
 	// OpCapture reports progress once, waits for the end of its input, and completes Stage.
@@ -73,6 +75,7 @@ type Request struct {
 	// Stage is the directory that holds a capture. Precopied is Result.Began of OpPrecopy.
 	Stage     string    `json:"stage,omitempty"`
 	Precopied time.Time `json:"precopied,omitzero"`
+	Since     time.Time `json:"since,omitzero"`
 	Swaps     []Swap    `json:"swaps,omitempty"`
 	Guard     Guard     `json:"guard,omitzero"`
 }

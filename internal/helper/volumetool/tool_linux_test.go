@@ -295,6 +295,28 @@ func TestCaptureFailsIfAWriterIsNotPaused(t *testing.T) {
 	}
 }
 
+func TestOnlyWrittenDatabasesAreReported(t *testing.T) {
+	sqlite := "SQLite format 3\x00" + strings.Repeat("\x00", 496)
+	for written, want := range map[string]string{
+		"app.db": "tree/app.db", "app.db-wal": "tree/app.db", "pg/base/1": "tree/pg/PG_VERSION",
+		"app.db-shm": "", "app.db.log": "", "pg.log": "", "upload.db": "",
+	} {
+		dir := t.TempDir()
+		write(t, dir, map[string]string{"app.db": sqlite, "pg/PG_VERSION": "16\n"})
+		since := time.Now()
+		// The kernel's timestamps lag by up to one tick.
+		time.Sleep(20 * time.Millisecond)
+		content := sqlite
+		if !strings.HasSuffix(written, ".db") {
+			content = "x"
+		}
+		write(t, dir, map[string]string{written: content})
+		if got := succeed(t, Request{Op: OpFindWritten, Since: since, Roots: []Root{{Name: "tree", Dir: dir}}}, nil, nil).Database; got != want {
+			t.Errorf("after a write to %s: found %q, want %q", written, got, want)
+		}
+	}
+}
+
 func TestDatabasesAreRecognized(t *testing.T) {
 	page := func(head string) string { return head + strings.Repeat("\x00", 4096-len(head)) }
 	for _, c := range []struct {

@@ -174,7 +174,7 @@ func meanings() map[string]string {
 			"(default: all of the service's data)",
 		"x-backup.consistency": "for `files`: `live` reads files while they are in use, and `pause` captures them at one moment " +
 			"(default: `pause` if they include a database)",
-		"x-backup.max_pause":    "for `files`: the longest that writers are paused before the backup fails (default 30s)",
+		"x-backup.max_pause":    "for `files` and `restic`: the longest that writers are paused before the backup fails (default 30s)",
 		"x-backup.dump":         "for `command`: writes a dump to its standard output; runs in the service's container",
 		"x-backup.restore":      "for `command`: restores a dump from its standard input; runs in a temporary container with empty volumes",
 		"x-backup.ready":        "for `command`: succeeds once a new server can run `restore` (default: wait until it listens on a TCP port)",
