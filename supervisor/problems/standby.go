@@ -90,6 +90,8 @@ func (v View) standbyUnready(p state.Pair) string {
 		return ""
 	case !c.SurvivesHostLoss():
 		return "the cluster would have no quorum after the loss of another host"
+	case p.WouldSplit(c):
+		return c.StandbySharer(p.Service) + " mounts the primary's storage, and would stay behind"
 	case !p.CanFailOver(c):
 		return "the standby on " + h.Name + " is not synchronous"
 	}
@@ -109,6 +111,10 @@ func (v View) standbyAdvice(service string) (hint, command string) {
 		return fmt.Sprintf("the standby of %s on %s takes over once it runs and no longer hears the primary", service, h.Name), ""
 	}
 	command = v.commandFor(service, "data switch "+service+" --force")
-	return fmt.Sprintf("the standby of %s on %s was not promoted, because it may lack the last commits; if %s will not return soon, power it off and run: %s",
-		service, h.Name, p.Primary, command), command
+	why := "it may lack the last commits"
+	if p.WouldSplit(c) {
+		why = c.StandbySharer(service) + " mounts the primary's storage"
+	}
+	return fmt.Sprintf("the standby of %s on %s was not promoted, because %s; if %s will not return soon, power it off and run: %s",
+		service, h.Name, why, p.Primary, command), command
 }

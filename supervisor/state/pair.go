@@ -213,12 +213,12 @@ func (c Cluster) SurvivesHostLoss() bool {
 }
 
 // CanFailOver reports whether the standby can take over without the primary's help, such
-// that no acknowledged commit is lost and the old primary acknowledges no more.
+// that no acknowledged commit is lost, the old primary acknowledges no more, and no service stays behind.
 func (p Pair) CanFailOver(c Cluster) bool {
 	i, exists := c.PrimaryOf(p.Service)
 	// Clients are sent only to an instance that has been ready.
 	served := exists && (i.Phase == Ready || i.Phase == Draining)
-	return p.Sync == SyncOn && (!served || i.ID == p.Fenced)
+	return p.Sync == SyncOn && (!served || i.ID == p.Fenced) && !p.WouldSplit(c)
 }
 
 // DirectorySource returns the volume or host directory on which a service stores a path,

@@ -143,6 +143,9 @@ func (cmd SwitchPrimary) apply(ch *change) error {
 			return refuse("a switch of %s would lose %s; to switch anyway, add --force", cmd.Service, loss)
 		}
 		p.Switch = Switch{ID: ch.index, Phase: SwitchPreparing, From: p.Primary, To: standby.Host, By: cmd.By, Since: ch.now}
+	case p.WouldSplit(ch.Cluster) && !cmd.Force:
+		return refuse("%s would keep using the storage on %s; to promote the standby anyway, make sure that the primary is not running and add --force",
+			ch.StandbySharer(cmd.Service), p.Primary)
 	case !p.CanFailOver(ch.Cluster) && !cmd.Force:
 		return refuse("the primary of %s is down, and the standby on %s may lack its last commits; to promote it anyway, make sure that the primary on %s is not running and add --force",
 			cmd.Service, standby.Host, p.Primary)

@@ -38,6 +38,7 @@ func TestStandbyTakesOverOnlyFromAFencedPrimaryThatNoHostHears(t *testing.T) {
 	expect("the standby hears it", "", write)
 	expect("it is not fenced", "", func(s *scene) { s.Pair.Fenced = "an earlier instance" })
 	expect("the standby is asynchronous", "", func(s *scene) { s.Async() })
+	expect("another service mounts its storage", "", func(s *scene) { s.Web.Stateful, s.Web.Container = true, s.DB.Container })
 	expect("the standby is unreachable", "", unreachable)
 	expect("one query has failed", "fail_over:", unreachable, after(0), func(s *scene) { s.server = onStandby().server })
 	expect("the standby starts", "", standbyStarts)
