@@ -58,7 +58,7 @@ func (Kernel) Apply(r Rules) error {
 	conn.AddTable(t.Table)
 	comment := userdata.AppendString(nil, userdata.TypeComment, version)
 	conn.AddRule(&nftables.Rule{Table: t.Table, Chain: t.chain(versionChain), Exprs: verdict(expr.VerdictReturn), UserData: comment})
-	err = errors.Join(t.permitHosts(r), t.permitClients(r), t.guardPublished(r), t.guardContainers(r))
+	err = errors.Join(t.permitHosts(r), t.permitClients(r), t.guardPublished(r), t.guardContainers(r), t.closeToInternet(r))
 	if err == nil {
 		err = conn.Flush()
 	}
@@ -229,11 +229,16 @@ func (t table) guard(chain *nftables.Chain, match []expr.Any, ports [][]byte, se
 	if err != nil {
 		return err
 	}
-	t.rule(chain, match, []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals(unix.IPPROTO_TCP),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
-	}, isProtected, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: senders}})
+	t.rule(chain, match, usesProtocol(unix.IPPROTO_TCP), destinationPort(), isProtected, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: senders}})
 	return nil
+}
+
+func usesProtocol(protocol byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals(protocol)}
+}
+
+func destinationPort() []expr.Any {
+	return []expr.Any{&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}}
 }
 
 // family describes an IP version. source and destination are offsets in its header.

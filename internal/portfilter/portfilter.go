@@ -31,6 +31,8 @@ type Rules struct {
 	Bridges map[string]string `json:"bridges"`
 	// Uplinks lists the interfaces that are only named like Docker's bridges, such as br-lan.
 	Uplinks []string `json:"uplinks,omitempty"`
+	// PublicPorts, if set, lists the only TCP ports that accept connections from the internet.
+	PublicPorts []uint16 `json:"public_ports,omitempty"`
 	// Private lists the published ports, on any host, that this host's containers must not reach. Another host
 	// would take a container's connection for one of this host's nginx. The list is not saved. While it is nil,
 	// Kernel.Apply keeps a table whose other rules are up to date.

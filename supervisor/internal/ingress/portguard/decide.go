@@ -111,3 +111,22 @@ func withReported(m portfilter.Member, sources []netip.Addr) portfilter.Member {
 	m.Reported = sources
 	return m
 }
+
+const sshPort = 22
+
+// publicPorts returns portfilter.Rules.PublicPorts. A provider program may create machines without a firewall, so
+// those close themselves, and stay closed while they outlive their pool. The cluster port authenticates its
+// clients, and must accept a member that this host has not heard of.
+func publicPorts(known []uint16, c state.Cluster, host string) []uint16 {
+	pool := c.Spec.HostPool
+	if pool == nil || len(pool.Exec) == 0 || !c.InPool(host) {
+		return known
+	}
+	h, _ := c.Hosts.Get(host)
+	peer, err := netip.ParseAddrPort(h.Peer)
+	if err != nil {
+		// The host has not registered yet.
+		return known
+	}
+	return []uint16{sshPort, peer.Port()}
+}

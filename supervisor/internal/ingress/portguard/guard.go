@@ -149,6 +149,7 @@ func (g *Guard) apply() (portfilter.Rules, bool) {
 		g.complete = true
 		maps.Copy(g.rules.Ports, instancePorts(c, g.Host))
 		g.rules.Private = privatePorts(c)
+		g.rules.PublicPorts = publicPorts(g.rules.PublicPorts, c, g.Host)
 	}
 	if !g.complete {
 		return portfilter.Rules{}, false

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/portfilter"
@@ -122,5 +123,24 @@ func TestInternalPortsOfAllHostsArePrivate(t *testing.T) {
 			t.Errorf("stale %v: got %v", r.stale, r.applied.Private)
 		}
 		r.cluster = state.New()
+	}
+}
+
+func TestOnlyMachinesOfAProviderProgramAreClosed(t *testing.T) {
+	c := state.New()
+	c.Hosts = c.Hosts.Put("m", state.Host{Name: "m", Peer: "10.0.0.9:7946"}).Put("a", state.Host{Name: "a", Peer: "10.0.0.1:7946"})
+	c.Machines = c.Machines.Put("m", state.Machine{Name: "m"})
+	c.Spec.HostPool = &state.HostPool{}
+	if got := publicPorts(nil, c, "m"); got != nil {
+		t.Errorf("a machine with its provider's firewall: %v", got)
+	}
+	c.Spec.HostPool.Exec = []string{"pool"}
+	if got := publicPorts(nil, c, "a"); got != nil {
+		t.Errorf("a permanent host: %v", got)
+	}
+	closed := publicPorts(nil, c, "m")
+	c.Spec.HostPool = nil
+	if got := publicPorts(closed, c, "m"); !slices.Equal(got, []uint16{22, 7946}) {
+		t.Errorf("a machine of a program: %v", got)
 	}
 }
