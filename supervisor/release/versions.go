@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -24,11 +25,24 @@ func (r *Releases) CheckVersions(ctx context.Context, c state.Cluster, spec stat
 	if err != nil || r.Try == nil {
 		return err
 	}
-	return dbversion.CheckPasswords(c, spec, func(instance string, argv []string, input string) (int, error) {
+	return dbversion.CheckPasswords(c, spec, r.login(ctx))
+}
+
+// checkPasswordFiles returns an error if a database rejects the password in a file outside the revision.
+// It applies to a deploy that changes nothing, but not to a rollback.
+func (r *Releases) checkPasswordFiles(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) error {
+	if d.NoVersionCheck || r.Try == nil {
+		return nil
+	}
+	return dbversion.CheckPasswordFiles(c, spec, r.login(ctx))
+}
+
+func (r *Releases) login(ctx context.Context) dbversion.Try {
+	return func(instance string, argv []string, input string) (int, error) {
 		ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 		defer cancel()
 		return r.Try(ctx, instance, argv, input)
-	})
+	}
 }
 
 // environmentOf returns the variables of a container's image, which it fetches if necessary: a tag

@@ -34,8 +34,10 @@ type account struct {
 // codeDenied is the exit code of a login script whose password the server has rejected.
 const codeDenied = 77
 
-// loginScript precedes each account.login. attempt runs a client, and exits if that fails.
-const loginScript = `password=$(cat)
+// loginScript precedes each account.login. $3 and $4 name the files with the password and the user, if only the
+// container can read those. attempt runs a client, and exits if that fails.
+const loginScript = `password=$(cat ${3:+"$3"}) && [ -n "$password" ] || exit 1
+[ -z "$4" ] || { user=$(cat "$4") && set -- "$user" "$2"; } || exit 1
 attempt() {
 	denial=$1; shift
 	out=$(LC_ALL=C "$@" 2>&1) && return
@@ -102,53 +104,113 @@ func accountsOf(s state.Service) []account {
 	return nil
 }
 
-// setting returns the first of the variables that is set, directly or through a stored file, and its value.
-func (d definition) setting(names []string) (name, value string) {
+// secret is the value of a variable. If the variable names a file that the revision does not store, it is that file
+// and the storage that it comes from.
+type secret struct{ text, file, origin string }
+
+// setting returns the first of the variables that is set, directly or through a file, and its value.
+func (d definition) setting(names []string) (name string, value secret) {
 	for _, name := range names {
-		if value := d.variable(name); value != "" {
-			return name, value
+		if text := d.variable(name); text != "" {
+			return name, secret{text: text}
 		}
-		if file := d.variable(name + "_FILE"); file != "" {
-			return name + "_FILE", strings.TrimRight(d.file(path.Clean(file)), "\n")
+		file := d.variable(name + "_FILE")
+		if file == "" {
+			continue
+		}
+		file = path.Clean(file)
+		if text := d.file(file); text != "" {
+			return name + "_FILE", secret{text: strings.TrimRight(text, "\n")}
+		}
+		return name + "_FILE", secret{file: file, origin: d.origin(file)}
+	}
+	return "", secret{}
+}
+
+// origin returns where a container's file is stored, or "" if no mount has the file.
+func (d definition) origin(file string) (origin string) {
+	longest := 0
+	for _, m := range d.service.Container.Mounts {
+		if rest, mounted := below(file, m.Target); mounted && len(m.Target) > longest {
+			origin, longest = path.Join(m.Source, m.Subpath, rest), len(m.Target)
 		}
 	}
-	return "", ""
+	return origin
 }
 
 // credentials are an account's values in one definition. variable is the source of the password.
-type credentials struct{ user, password, variable string }
+type credentials struct {
+	user, password secret
+	variable       string
+}
 
 func (a account) in(d definition) (c credentials) {
-	if _, ignored := d.setting(a.unless); ignored != "" {
+	if _, ignored := d.setting(a.unless); ignored != (secret{}) {
 		return c
 	}
 	c.variable, c.password = d.setting(a.passwords)
 	_, user := d.setting(a.users)
-	c.user = cmp.Or(user, a.user)
+	c.user = cmp.Or(user, secret{text: a.user})
 	return c
 }
 
-// CheckPasswords returns an *Error if next gives a server that has data a password that the server does not accept.
-func CheckPasswords(c state.Cluster, next state.Spec, try Try) error {
+// name returns the user for messages.
+func (c credentials) name() string { return cmp.Or(c.user.text, "USER") }
+
+// configured is an account that a server has created, with its credentials in the active and in the next definition.
+type configured struct {
+	account
+	service state.Service
+	was, is credentials
+}
+
+func (l configured) changes() bool { return l.is.user != l.was.user || l.is.password != l.was.password }
+
+// configuredAccounts returns the accounts that next configures for servers that have data.
+func configuredAccounts(c state.Cluster, next state.Spec) (all []configured) {
 	next = c.WithStorage(next)
 	for _, name := range slices.Sorted(maps.Keys(next.Services)) {
 		s := next.Services[name]
 		active, exists := c.Spec.Services[name]
-		if !exists || s.Once() || s.Hash == active.Hash || !keepsAccounts(c, next, s) {
+		if !exists || s.Once() || !keepsAccounts(c, next, s) {
 			continue
 		}
 		for _, a := range accountsOf(s) {
-			was := a.in(definition{active, c.Spec.Inputs})
-			is := a.in(definition{s, next.Inputs})
-			if is.user == "" || is.password == "" || (is.user == was.user && is.password == was.password) {
-				continue
+			l := configured{account: a, service: s, was: a.in(definition{active, c.Spec.Inputs}), is: a.in(definition{s, next.Inputs})}
+			if l.is.user != (secret{}) && l.is.password != (secret{}) {
+				all = append(all, l)
 			}
-			if e := a.check(c, s, is, try); e != nil {
-				if is.user != was.user {
-					e.step = "create the account " + is.user + " if it is missing, and " + e.step
-				}
-				return e
+		}
+	}
+	return all
+}
+
+// CheckPasswords returns an *Error if next gives a server that has data a password that the server does not accept.
+func CheckPasswords(c state.Cluster, next state.Spec, try Try) error {
+	for _, l := range configuredAccounts(c, next) {
+		if l.service.Hash == c.Spec.Services[l.service.Name].Hash || !l.changes() {
+			continue
+		}
+		if e := l.check(c, try); e != nil {
+			if l.is.user != l.was.user {
+				e.step = "create the account " + l.is.name() + " if it is missing, and " + e.step
 			}
+			return e
+		}
+	}
+	return nil
+}
+
+// CheckPasswordFiles returns an *Error if a server rejects the password in a file that next keeps using. It checks
+// the files that revisions do not store, because those change without notice.
+func CheckPasswordFiles(c state.Cluster, next state.Spec, try Try) error {
+	for _, l := range configuredAccounts(c, next) {
+		if l.changes() || l.is.password.file == "" {
+			continue
+		}
+		// A server that cannot be checked must not block unrelated deploys.
+		if code, err := l.attempt(c, try); err == nil && code == codeDenied {
+			return l.rejection("the server rejects the password of " + l.is.name() + " that is now in " + l.is.password.file)
 		}
 	}
 	return nil
@@ -171,40 +233,48 @@ func keepsAccounts(c state.Cluster, next state.Spec, s state.Service) bool {
 	return false
 }
 
-// check logs in to the running server with the credentials of a new definition.
-func (a account) check(c state.Cluster, s state.Service, is credentials, try Try) *Error {
-	e := &Error{
-		service: s.Name, variable: is.variable,
-		step: fmt.Sprintf("run this in %s with the new password: ", s.Name) + fmt.Sprintf(a.change, is.user),
+func (l configured) rejection(reason string) *Error {
+	return &Error{
+		service: l.service.Name, variable: l.is.variable, reason: reason,
+		step: fmt.Sprintf("run this in %s with the new password: ", l.service.Name) + fmt.Sprintf(l.change, l.is.name()),
 	}
-	switch code, err := a.attempt(c, s.Name, is, try); {
+}
+
+// check logs in to the running server with the credentials of the next definition.
+func (l configured) check(c state.Cluster, try Try) *Error {
+	switch code, err := l.attempt(c, try); {
 	case err == nil && code == 0:
 		return nil
 	case err == nil && code == codeDenied:
-		e.reason = "the server rejects the new password of " + is.user
-		return e
-	case hasServed(c, s):
+		return l.rejection("the server rejects the new password of " + l.is.name())
+	case hasServed(c, l.service):
 		// A rollback may be the repair of a server that cannot be checked.
 		return nil
 	case err != nil:
-		e.reason = "the new password cannot be checked: " + err.Error()
+		return l.rejection("the new password cannot be checked: " + err.Error())
 	default:
-		e.reason = fmt.Sprintf("the new password cannot be checked: the client has exited with code %d", code)
+		return l.rejection(fmt.Sprintf("the new password cannot be checked: the client has exited with code %d", code))
 	}
-	return e
 }
 
-func (a account) attempt(c state.Cluster, service string, is credentials, try Try) (code int, err error) {
-	port := ""
-	if db := c.Spec.Services[service].Database; db != nil {
-		port = strconv.Itoa(db.Port)
-	}
-	for i := range c.Replicas(service) {
-		if i.Active() && i.Container != "" && !c.OnLostHost(i) {
-			return try(i.ID, []string{"sh", "-c", loginScript + a.login, "sh", is.user, port}, is.password)
+func (l configured) attempt(c state.Cluster, try Try) (code int, err error) {
+	active := definition{service: c.Spec.Services[l.service.Name]}
+	for _, s := range []secret{l.is.password, l.is.user} {
+		if s.file != "" && active.origin(s.file) != s.origin {
+			return 0, fmt.Errorf("the running container does not have the new %s; list the file under secrets instead of mounting it", s.file)
 		}
 	}
-	return 0, fmt.Errorf("%s is not running", service)
+	port := ""
+	if db := active.service.Database; db != nil {
+		port = strconv.Itoa(db.Port)
+	}
+	for i := range c.Replicas(l.service.Name) {
+		if i.Active() && i.Container != "" && !c.OnLostHost(i) {
+			argv := []string{"sh", "-c", loginScript + l.login, "sh", l.is.user.text, port, l.is.password.file, l.is.user.file}
+			return try(i.ID, argv, l.is.password.text)
+		}
+	}
+	return 0, fmt.Errorf("%s is not running", l.service.Name)
 }
 
 // hasServed reports whether a healthy revision has had a definition.

@@ -3,6 +3,9 @@ package dbversion
 import (
 	"errors"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -88,5 +91,47 @@ func TestUncheckedPasswordPassesOnlyInRollback(t *testing.T) {
 	}
 	if CheckPasswords(c, next, exits(codeDenied)) == nil {
 		t.Error("a rollback to a password that no longer works is accepted")
+	}
+}
+
+// The login script runs here, with a client that accepts only shop and its first password.
+func TestPasswordFilesOutsideTheRevision(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("psql", `#!/bin/sh
+case "$PGPASSWORD $*" in "first "*"-U shop "*) exit;; esac; echo password authentication failed; exit 2`)
+	write("user", "shop")
+	try := func(_ string, argv []string, input string) (int, error) {
+		cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+		cmd.Env, cmd.Stdin = []string{"PATH=" + dir + ":/usr/bin:/bin"}, strings.NewReader(input)
+		if err := cmd.Run(); cmd.ProcessState == nil {
+			return 0, err
+		}
+		return cmd.ProcessState.ExitCode(), nil
+	}
+	mounting := func(source string) state.Spec {
+		spec := storeWith("postgres", "data", "POSTGRES_USER_FILE="+dir+"/user POSTGRES_PASSWORD_FILE="+dir+"/password")
+		s := spec.Services["db"]
+		s.Hash += source
+		s.Container.Mounts = append(s.Container.Mounts, state.Mount{Type: "bind", Source: source, Target: dir, ReadOnly: true})
+		spec.Services["db"] = s
+		return spec
+	}
+	c := running(mounting("/etc/shop"))
+	for password, want := range map[string]string{"first": "<nil>", "second": "rejects the password", "": "<nil>"} {
+		write("password", password)
+		if err := CheckPasswordFiles(c, c.Spec, try); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with %q in the file: got %v, want %s", password, err, want)
+		}
+		if err := CheckPasswords(c, c.Spec, try); err != nil {
+			t.Errorf("with %q in the file, a rollback is blocked: %v", password, err)
+		}
+	}
+	if err := CheckPasswords(c, mounting("/etc/other"), try); !strings.Contains(fmt.Sprint(err), "under secrets") {
+		t.Errorf("another file: %v", err)
 	}
 }
