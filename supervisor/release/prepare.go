@@ -1,6 +1,7 @@
 package release
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,6 +27,9 @@ type prepared struct {
 // Preview both use it, so they report the same.
 func (r *Releases) prepare(ctx context.Context, c state.Cluster, d exchange.Deploy) (p prepared, err error) {
 	p.spec, p.warnings, err = r.pinnedSpec(ctx, c, d)
+	if err == nil {
+		err = cmp.Or(r.checkPasswordFiles(ctx, c, p.spec, d), r.checkPreviewImages(ctx, c, p.spec, d))
+	}
 	if err != nil || changesNothing(c, p.spec, d) {
 		return p, err
 	}
