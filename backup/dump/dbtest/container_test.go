@@ -188,14 +188,12 @@ CREATE TABLE places (rough float, fixed float(10, 6), exact double) WITH SYSTEM 
  CREATE VIEW v AS SELECT * FROM places;
 CREATE TRIGGER shop.stamp BEFORE INSERT ON shop.places FOR EACH ROW SET NEW.exact = 151.20929;
 INSERT INTO places VALUES (151.20929, 151.20929, 0);`)
-	const values = "SELECT CAST(fixed AS double), exact FROM v; SHOW GRANTS FOR zoe@'%'"
+	const values = "SELECT CAST(rough AS double), CAST(fixed AS double), exact FROM v; SHOW GRANTS FOR zoe@'%'"
 	before := sql(values)
 	b := store(t, c, dump.Options{Engine: "mariadb"})
 	left := strings.Join(b.content.Left, "\n")
-	for _, want := range []string{"account 'report'@'web': the server ignores it", "FLOAT columns of database shop (places.rough)"} {
-		if !strings.Contains(left, want) {
-			t.Errorf("the backup lacks %q, want %q", left, want)
-		}
+	if want := "account 'report'@'web': the server ignores it"; !strings.Contains(left, want) {
+		t.Errorf("the backup lacks %q, want %q", left, want)
 	}
 	sql("DROP USER zoe@'%'; DELETE FROM places")
 	b.restore(c)
