@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // Host runs the tools on this host for an external database. A daemon running
@@ -110,12 +112,16 @@ func copyOf(path string) (*os.File, error) {
 		return nil, err
 	}
 	defer from.Close()
+	data, err := io.ReadAll(io.LimitReader(from, maxSecret))
+	if err != nil {
+		return nil, err
+	}
 	fd, err := memoryFile("credentials")
 	if err != nil {
 		return nil, fmt.Errorf("copy %s: %w", path, err)
 	}
 	to := os.NewFile(uintptr(fd), "credentials")
-	_, err = io.Copy(to, io.LimitReader(from, maxSecret))
+	_, err = to.Write(textfile.Decode(data))
 	if err == nil {
 		err = to.Chmod(0o600)
 	}

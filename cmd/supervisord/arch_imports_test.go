@@ -6,7 +6,7 @@ func mayImport() map[string][]string {
 	return map[string][]string{
 		"autoscale":                  nil,
 		"backup":                     {"internal/textfile"},
-		"backup/dump":                {"internal/ctxtime", "internal/excerpt", "internal/sqltext", "backup"},
+		"backup/dump":                {"internal/ctxtime", "internal/excerpt", "internal/sqltext", "internal/textfile", "backup"},
 		"backup/sink":                {"internal/diskspace", "internal/ctxtime", "internal/textfile", "backup"},
 		"lbconfig":                   nil,
 		"lbconfig/nginx":             {"internal/ctxtime", "lbconfig"},
@@ -101,6 +101,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/storage/volumes":   {"supervisor/internal/follow", "supervisor/state"},
 		"supervisor/internal/storage/dbversion": {"supervisor/state"},
 		"supervisor/specsync": {
+			"internal/textfile",
 			"supervisor/internal/containers/undone",
 			"internal/durable", "supervisor/internal/storage/dbversion", "supervisor/internal/redact", "supervisor/state",
 		},
@@ -150,7 +151,7 @@ func mayImport() map[string][]string {
 			"supervisor/internal/preflight",
 			"supervisor/internal/containers/undone",
 			"supervisor/internal/containers/tags",
-			"backup/sink", "lbconfig", "supervisor/exchange",
+			"backup", "backup/sink", "lbconfig", "supervisor/exchange",
 			"supervisor/internal/storage/dbversion", "supervisor/plan", "supervisor/state",
 		},
 		"supervisor/health": {"lbconfig", "supervisor/exchange", "supervisor/probe", "supervisor/state", "supervisor/tick"},
@@ -239,6 +240,7 @@ func mayImport() map[string][]string {
 		},
 
 		"supervisor/internal/project": {
+			"internal/textfile",
 			"internal/durable", "supervisor/compose", "supervisor/exchange", "supervisor/internal/follow",
 			"supervisor/internal/redact", "supervisor/seal", "supervisor/state",
 		},
@@ -262,7 +264,7 @@ func mayImport() map[string][]string {
 			"supervisor/state",
 		},
 
-		"supervisor/internal/ingress/domains": {"internal/excerpt", "lbconfig", "supervisor/internal/ingress/allowance", "supervisor/state"},
+		"supervisor/internal/ingress/domains": {"internal/excerpt", "internal/textfile", "lbconfig", "supervisor/internal/ingress/allowance", "supervisor/state"},
 		"supervisor/internal/ingress/domains/keeper": {
 			"internal/ctxtime", "internal/excerpt", "lbconfig",
 			"supervisor/internal/ingress/domains", "supervisor/internal/redact", "supervisor/state",
@@ -284,7 +286,7 @@ func mayImport() map[string][]string {
 			"internal/diskspace", "internal/durable", "supervisor/internal/follow", "supervisor/state",
 		},
 		"supervisor/internal/containers/unapplied": {"supervisor/internal/follow", "supervisor/state"},
-		"internal/composebuild":                    {"supervisor/compose", "supervisor/engine/build"},
+		"internal/composebuild":                    {"internal/textfile", "supervisor/compose", "supervisor/engine/build"},
 
 		"supervisor/internal/audit":        {"supervisor/state"},
 		"supervisor/api/internal/openapi":  {"autoscale"},

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/engine/build"
 )
 
@@ -104,10 +105,10 @@ func dockerfile(o build.Options) (string, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(o.Context, path)
 	}
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) && filepath.Base(path) == "Dockerfile" {
 		// BuildKit also accepts the default name in lowercase.
-		if lowercase, failed := os.ReadFile(filepath.Join(filepath.Dir(path), "dockerfile")); failed == nil {
+		if lowercase, failed := textfile.Read(filepath.Join(filepath.Dir(path), "dockerfile")); failed == nil {
 			return string(lowercase), nil
 		}
 	}

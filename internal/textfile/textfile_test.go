@@ -1,23 +1,20 @@
 package textfile
 
-import (
-	"os"
-	"path/filepath"
-	"strings"
-	"testing"
-)
+import "testing"
 
-func TestReadDecodesAndNamesTheFile(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "token")
+func TestOnlyAByteOrderMarkSelectsTheEncoding(t *testing.T) {
 	for saved, want := range map[string]string{
-		"key\n": "key\n", "\ufeffkey": "key", "\xff\xfek\x00e\x00y\x00": "key", "\x00k\x00e\x00y": "key", "key\x00": "",
+		"": "", "k": "k", "key\n": "key\n", "\ufeffkey": "key", "\xff\xfek\x00e\x00y\x00": "key", "\xfe\xff\x00k\x00e\x00y": "key",
+		"\xff\xfek\x00e": "k\ufffd", "\x9c\x00\r\xf1": "\x9c\x00\r\xf1",
 	} {
-		if err := os.WriteFile(file, []byte(saved), 0o600); err != nil {
-			t.Fatal(err)
+		if got := Decode(saved); got != want {
+			t.Errorf("%q: got %q, want %q", saved, got, want)
 		}
-		got, err := Read(file)
-		if string(got) != want || (want == "" && (err == nil || !strings.Contains(err.Error(), file))) {
-			t.Errorf("%q: got %q, %v, want %q", saved, got, err, want)
-		}
+	}
+}
+
+func TestEndLinesKeepsCRLF(t *testing.T) {
+	if got := EndLines([]byte("a\r\rb\r\nc\r")); string(got) != "a\n\nb\r\nc\n" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -5,9 +5,8 @@ import "strings"
 // Token returns the API token in a file's content, and reports whether the content is a token and nothing
 // else. It rejects an assignment, quotes and a comment.
 func Token(data []byte) (string, bool) {
-	text, err := Decode(data)
-	words := strings.Fields(string(text))
-	if err != nil || len(words) != 1 || strings.ContainsAny(words[0], `="'#`) {
+	words := strings.Fields(Decode(string(data)))
+	if len(words) != 1 || strings.ContainsAny(words[0], "=\"'#\x00") {
 		return "", false
 	}
 	return words[0], true

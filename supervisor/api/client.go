@@ -68,7 +68,7 @@ const (
 // client's idle connections.
 func NewClient(t Target) (*Client, error) {
 	// A shell copies the byte order mark of a token file, which the daemon ignores, as it does a final line break.
-	c := &Client{token: strings.TrimSpace(strings.TrimPrefix(t.Token, "\ufeff")), where: t.URL}
+	c := &Client{token: strings.TrimSpace(textfile.Decode(t.Token)), where: t.URL}
 	if strings.ContainsAny(c.token, "\r\n") {
 		return nil, errors.New("the API token has several lines: expected only the token")
 	}

@@ -23,13 +23,9 @@ func (o ownFiles) users(at *lbconfig.Access) shape {
 		if at.BasicAuth = v.text; r.isBad(p) || filepath.IsAbs(v.text) {
 			return
 		}
-		o.text(&at.Users)(r, p, v)
+		o.decodedText(&at.Users)(r, p, v)
 		r.usage.use(absolute(o.dir, v.text), state.InputSecret)
-		// nginx would take a byte order mark for a part of the first name, and spaces for a part of a hash.
-		text, err := textfile.Decode([]byte(at.Users.Text))
-		if err != nil {
-			r.at(p, v, v.written()+": "+err.Error(), wantUTF8)
-		}
-		at.Users.Text = string(textfile.TrimLines(text))
+		// nginx would take spaces for a part of a hash.
+		at.Users.Text = string(textfile.TrimLines([]byte(at.Users.Text)))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // This file bounds the time and memory that reading a project can take. Each
@@ -38,7 +40,7 @@ func Read(name string, r io.Reader) ([]byte, error) {
 	if errors.Is(err, errTooLarge) {
 		return nil, tooLarge(name)
 	}
-	return data, err
+	return textfile.Decode(data), err
 }
 
 // ReadFile is like Read for a file on disk.

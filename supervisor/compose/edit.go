@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,69 +24,6 @@ func insertEntry(data []byte, mapping *yaml.Node, entry string) []byte {
 	}
 	begin := offset(data, first.Line, first.Column)
 	return slices.Concat(data[:begin], []byte(entry+separator), data[begin:])
-}
-
-// AddKeys inserts lines before the first key of a service.
-//
-// Deprecated: Use draft.Convert, SetImage or SetAutoscale to edit a file.
-func AddKeys(file string, data []byte, service string, lines []string) ([]byte, error) {
-	of, err := serviceNode(file, data, service)
-	if err != nil {
-		return nil, err
-	}
-	first := of.Content[0]
-	begin := offset(data, first.Line, first.Column)
-	separator := "\n" + strings.Repeat(" ", first.Column-1)
-	return slices.Concat(data[:begin], []byte(strings.Join(lines, separator)+separator), data[begin:]), nil
-}
-
-// RemoveKey removes a service's key and the lines of its value. It returns
-// ErrCannotEdit if the service inherits the key.
-//
-// Deprecated: Use draft.Convert, SetImage or SetAutoscale to edit a file.
-func RemoveKey(file string, data []byte, service, key string) ([]byte, error) {
-	of, err := serviceNode(file, data, service)
-	if err != nil {
-		return nil, err
-	}
-	for n := 0; n+1 < len(of.Content); n += 2 {
-		if of.Content[n].Value != key {
-			continue
-		}
-		begin := offset(data, of.Content[n].Line, 1)
-		end := offset(data, lastLine(of.Content[n+1])+1, 1)
-		return slices.Concat(data[:begin], data[end:]), nil
-	}
-	return nil, fmt.Errorf("%w: %s: services.%s does not set %s directly", ErrCannotEdit, file, service, key)
-}
-
-// lastLine returns the line on which a node ends, ignoring the closing bracket
-// of a multi-line list.
-func lastLine(node *yaml.Node) int {
-	last := node.Line
-	for _, part := range node.Content {
-		last = max(last, lastLine(part))
-	}
-	return last
-}
-
-// serviceNode returns the node of a service, which must have each key on its
-// own line.
-func serviceNode(file string, data []byte, service string) (*yaml.Node, error) {
-	root, problem := decode(file, data)
-	if problem != nil {
-		return nil, problem
-	}
-	node := root
-	for _, key := range []string{"services", service} {
-		if node = field(node, key); node == nil {
-			return nil, fmt.Errorf("%w: %s has no services.%s", ErrCannotEdit, file, service)
-		}
-	}
-	if node.Kind != yaml.MappingNode || node.Style&yaml.FlowStyle != 0 || len(node.Content) == 0 {
-		return nil, fmt.Errorf("%w: %s:%d:%d: expected a service with each key on its own line", ErrCannotEdit, file, node.Line, node.Column)
-	}
-	return node, nil
 }
 
 // field returns the value of a key in a mapping.
@@ -120,7 +56,7 @@ func lineCount(data []byte) int {
 // offset converts a 1-based line and column to a byte offset. Columns count
 // characters.
 func offset(data []byte, line, column int) int {
-	at := len(data) - len(bytes.TrimPrefix(data, []byte("\ufeff")))
+	at := 0
 	for range line - 1 {
 		next := lineBreak.FindIndex(data[at:])
 		if next == nil {

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // SetImage replaces or adds the image of a service in the text of a compose file, preserving
@@ -19,6 +21,7 @@ func SetImage(file string, data []byte, service, image string) ([]byte, error) {
 	if !imagePattern.MatchString(image) {
 		return nil, fmt.Errorf("%w: %q is not the name of an image such as acme/backend:1.4", ErrCannotEdit, image)
 	}
+	data = textfile.Decode(data)
 	before, err := writtenImages(file, data)
 	if old, has := before[service]; err != nil || (has && old == image) {
 		return data, err

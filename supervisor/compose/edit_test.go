@@ -31,7 +31,7 @@ func TestSetImage(t *testing.T) {
 			"services:\n  web: {image: acme/web:2}\n  b: {image: a, extends: web}\n  c: {extends: {service: b}}\n"},
 		{"CR", "services:\r  web:\r    image: a\r", "services:\r  web:\r    image: acme/web:2\r"},
 		{"CRLF", "services:\r\n  web:\r\n    build: .\r\n", "services:\r\n  web:\r\n    image: acme/web:2\r\n    build: .\r\n"},
-		{"a byte order mark", "\ufeffservices: {web: {image: a}}", "\ufeffservices: {web: {image: acme/web:2}}"},
+		{"a byte order mark", "\ufeffservices: {web: {image: a}}", "services: {web: {image: acme/web:2}}"},
 		{"a line separator", "x-a: \"a\u2028 b\"\nservices:\n  web:\n    image: a\n", "x-a: \"a\u2028 b\"\nservices:\n  web:\n    image: acme/web:2\n"},
 		{"empty", "services:\n  web:\n    image:\n    build: .\n", "services:\n  web:\n    image: acme/web:2\n    build: .\n"},
 		{"a list", "services: {web: {image: [a]}}", ""},

@@ -8,12 +8,15 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // SetAutoscale sets keys in a service's x-autoscale in the text of a compose file,
 // preserving comments and formatting. Keys are dotted paths such as cpu.scale_in_below,
 // and values are plain scalars. The error is an *Error or ErrCannotEdit.
 func SetAutoscale(file string, data []byte, service string, values map[string]string) (_ []byte, err error) {
+	data = textfile.Decode(data)
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if data, err = setValue(file, data, place{"services", service, "x-autoscale"}, strings.Split(key, "."), values[key]); err != nil {
 			return nil, err

@@ -18,15 +18,16 @@ import (
 // holds passwords.
 func (r *report) parseEnvFile(name string, data []byte, vars map[string]string, format string, lookup func(string) (string, bool)) {
 	name = r.actualPath(name)
-	data, err := textfile.Decode(data)
-	if err != nil {
-		r.errs = append(r.errs, &Error{File: name, Line: 1, Col: 1, Problem: err.Error(), Want: wantUTF8})
+	data = textfile.EndLines(textfile.Decode(data))
+	if before, _, found := bytes.Cut(data, []byte{0}); found {
+		r.errs = append(r.errs, &Error{File: name, Line: lineCount(before), Col: 1, Problem: "a NUL byte, which no variable can have", Want: wantUTF8})
 		return
 	}
 	f := &envFile{report: r, from: &origin{name, bytes.Count(data, []byte("\n")) + 1}, text: string(data), known: lookup, earlier: vars, own: map[string]string{}}
 	if !r.spend(nil, f.at(1), len(data)) {
 		return
 	}
+	var err error
 	if format == "raw" {
 		f.parseRaw()
 	} else if r.spend(nil, f.at(1), rescans(f.text)) {

@@ -89,7 +89,7 @@ func readIngress(r *report, p place, v *value, own ownFiles) *ingress {
 
 		"protocol":    into(&in.Protocol, readProtocol),
 		"fastcgi":     readFastCGI(&in.FastCGI),
-		"nginx":       own.text(&in.Directives),
+		"nginx":       own.decodedText(&in.Directives),
 		"error_pages": own.pages(&in.ErrorPages),
 		"maintenance": rules{closed: true, known: map[string]shape{
 			"page": own.text(&in.Maintenance.Page),

@@ -65,7 +65,7 @@ func (p *parser) needsKeyFile(at place) bool {
 
 // keyFormat describes the content that a compose key expects in its file, and reports whether data has that form.
 func keyFormat(at place, data []byte) (want string, usable bool) {
-	decoded, err := textfile.Decode(data)
+	decoded := textfile.Decode(data)
 	text := strings.TrimSpace(string(decoded))
 	key := at[len(at)-1]
 	switch {
@@ -73,7 +73,7 @@ func keyFormat(at place, data []byte) (want string, usable bool) {
 		u, err := url.Parse(text)
 		return "an http or https URL and nothing else", err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 	case key == "token_file" && slices.Contains(at, "notify"):
-		return "the token on a single line", (err != nil || text != "") && !strings.ContainsAny(text, "\r\n")
+		return "the token on a single line", text != "" && !strings.ContainsAny(text, "\r\n")
 	case key == "token_file":
 		_, ok := textfile.Token(data)
 		return "the token and nothing else, without a name, quotes or comments", ok
@@ -90,6 +90,5 @@ func keyFormat(at place, data []byte) (want string, usable bool) {
 	case key == "credentials_file":
 		return "aws_access_key_id and aws_secret_access_key, as in ~/.aws/credentials", sink.HasCredentials(decoded)
 	}
-	// A signing key may be binary.
-	return "a password or key, not an empty file", err != nil || text != ""
+	return "a password or key, not an empty file", text != ""
 }

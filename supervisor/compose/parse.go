@@ -14,6 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/consts"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -173,6 +174,7 @@ func newParser(file string, data []byte, g Gathering) (*parser, error) {
 		}
 		g.FS = substitutedFS{FS: g.FS, name: dotEnv, substitute: inRoot(g.DotEnv)}
 	}
+	data = textfile.Decode(data)
 	r := &report{
 		file: file, lines: lineCount(data), dir: filepath.Clean(g.Dir), usage: usage{gathering: true}, side: g.Side,
 		files: &files{fs: g.FS, seen: map[string]bool{}, cannotWrite: g.CannotWrite}, dotEnv: g.DotEnv,

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -33,7 +34,6 @@ func TestEnvFileEncodings(t *testing.T) {
 		"a byte order mark":         "\ufeff" + text,
 		"UTF-16":                    inUTF16("\ufeff"+crlf, false),
 		"UTF-16, big-endian":        inUTF16("\ufeff"+text, true),
-		"UTF-16 without a mark":     inUTF16(text, false),
 		"Windows-1252 in a comment": "# r\xe9glages\nA=café\nB=2 # d\xe9faut\n",
 		"a name on the last line":   text + "UNSET",
 	} {
@@ -46,6 +46,28 @@ func TestEnvFileEncodings(t *testing.T) {
 				t.Errorf("%s: %v", title, err)
 			} else if got := p.Spec.Services["web"].Container.Environment; !slices.Equal(got, []string{"A=café", "B=2"}) {
 				t.Errorf("%s: got %q", title, got)
+			}
+		}
+	}
+}
+
+func TestByteOrderMarksChangeNothing(t *testing.T) {
+	plain := texts{
+		"":          "include: [more.yml]\n" + webService + "    x-ingress: {hosts: [_], port: 80, nginx: site.conf, basic_auth: users}\n",
+		"more.yml":  "services: {more: {image: a, command: [café]}}\n",
+		"site.conf": "gzip off;\n",
+		"users":     "u:hash\n",
+	}
+	want, err := plain.parse(t)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range plain {
+		for _, saved := range []string{"\ufeff" + text, inUTF16("\ufeff"+text, false)} {
+			files := maps.Clone(plain)
+			files[name] = saved
+			if got, err := files.parse(t); err != nil || got.Spec.Hash != want.Spec.Hash || got.Spec.Source != want.Spec.Source {
+				t.Errorf("%q gives another spec: %v", saved, err)
 			}
 		}
 	}
@@ -71,8 +93,8 @@ func TestErrorsNameTheCause(t *testing.T) {
 	}{
 		{texts{"": webService, ".env": "# r\xe9glages\nA=1\nB=caf\xe9\n"}, ".env:3:1: not UTF-8: want a text file in UTF-8; convert"},
 		{texts{"": webService, ".env": "CAF\xc9=1\n"}, ".env:1:1: not UTF-8"},
-		{texts{"": webService, ".env": "A=1\n" + inUTF16("B=2\n", false)}, "in mixed encodings"},
-		{texts{"": inUTF16("\ufeff"+webService, false)}, "the file is in UTF-16"},
+		{texts{"": webService, ".env": "A=1\n" + inUTF16("B=2\n", false)}, ".env:2:1: a NUL byte"},
+		{texts{"": inUTF16(webService, false)}, "control character"},
 		{texts{"": webService + "\tuser: app\n"}, ":4:1: invalid YAML: the line is indented with a tab"},
 		{texts{"": webService + "    ports:\n    \t- 80\n"}, ":5:5: invalid YAML: the line is indented with a tab"},
 		{texts{"": webService + "    user:\u00a0app\n    init: true\n"}, ":4:10: invalid YAML: a no-break space"},

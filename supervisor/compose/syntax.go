@@ -14,11 +14,12 @@ import (
 	"github.com/supervisord/supervisord/internal/textfile"
 )
 
-// decode parses a file's single YAML document into nodes.
+// decode parses a file's single YAML document into nodes. Their positions refer to the decoded text.
 func decode(file string, data []byte) (*yaml.Node, *Error) {
 	if len(data) > MaxFileSize {
 		return nil, tooLarge(file)
 	}
+	data = textfile.Decode(data)
 	if e := readable(file, data); e != nil {
 		return nil, e
 	}
@@ -45,9 +46,6 @@ func decode(file string, data []byte) (*yaml.Node, *Error) {
 // readable checks for bytes that are illegal in YAML. The parser would report
 // them only by offset.
 func readable(file string, data []byte) *Error {
-	if textfile.UTF16(data) != nil {
-		return &Error{File: file, Line: 1, Col: 1, Problem: "the file is in UTF-16", Want: wantUTF8 + "; convert it with iconv -f utf-16 -t utf-8"}
-	}
 	data = withLineFeeds(data)
 	line := 1
 	col := 1

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -129,7 +130,7 @@ func (b *builder) readRoots(at *string) shape {
 			r.at(p, v, v.written()+": "+reason(err), "a file with PEM certificates")
 			return
 		}
-		if !x509.NewCertPool().AppendCertsFromPEM(data) {
+		if data = textfile.Decode(data); !x509.NewCertPool().AppendCertsFromPEM(data) {
 			r.at(p, v, v.written()+" contains no certificate", "a file with PEM certificates")
 			return
 		}

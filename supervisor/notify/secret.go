@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
@@ -37,11 +36,7 @@ func readSecret(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	secret := strings.TrimSpace(string(data))
-	// A signing key may be random bytes, which must stay as they are.
-	if text, err := textfile.Decode(data); err == nil && utf8.Valid(text) {
-		secret = strings.TrimSpace(string(text))
-	}
+	secret := strings.TrimSpace(textfile.Decode(string(data)))
 	if secret == "" || len(data) > maxSecret {
 		return "", fmt.Errorf("%s: expected a single line", path)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/internal/textfile"
 )
 
 // File is this host's compose file together with its sync record.
@@ -56,7 +57,7 @@ func NewDiskFile(config, stateDir string) DiskFile {
 
 // Read implements File.
 func (f DiskFile) Read() (string, error) {
-	data, err := os.ReadFile(f.path)
+	data, err := textfile.Read(f.path)
 	return string(data), err
 }
 

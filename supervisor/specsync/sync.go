@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -156,7 +157,8 @@ func (s *Sync) step(ctx context.Context, c state.Cluster) error {
 		return s.commitEdit(ctx, c, text)
 	case text == was.Text && was.Revision == c.Spec.Revision:
 		return s.checkUnchangedText(ctx, c, was, text)
-	case text == c.Spec.Source:
+	case text == textfile.Decode(c.Spec.Source):
+		// A stored text may have a byte order mark.
 		return s.record(c, Synced{Revision: c.Spec.Revision, Text: text})
 	case !missing && was.Revision > c.Spec.Revision:
 		// The cluster was recovered from a host with an older revision.
@@ -294,7 +296,7 @@ func (s *Sync) write(ctx context.Context, c state.Cluster) error {
 	}
 	s.last = nil
 	s.log.InfoContext(ctx, "wrote the cluster's compose file", "revision", c.Spec.Revision)
-	return errors.Join(s.record(c, Synced{Revision: c.Spec.Revision, Text: c.Spec.Source}), s.resolved(ctx, c))
+	return errors.Join(s.record(c, Synced{Revision: c.Spec.Revision, Text: textfile.Decode(c.Spec.Source)}), s.resolved(ctx, c))
 }
 
 // conflict saves an edit that is not based on the active revision, and writes

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
@@ -170,7 +171,7 @@ type sensitiveValues map[sensitiveValue][]string
 func (v sensitiveValues) add(kind valueKind, name string, found ...string) {
 	for _, text := range found {
 		// Windows changes how a file starts and how its lines end.
-		text = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n"))
+		text = strings.TrimSpace(strings.ReplaceAll(textfile.Decode(text), "\r\n", "\n"))
 		if key := (sensitiveValue{kind, text}); text != "" {
 			v[key] = append(v[key], name)
 		}

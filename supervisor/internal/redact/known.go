@@ -220,9 +220,9 @@ func (k *collector) lines(text string, secret bool) {
 		return
 	}
 	k.seen[key] = true
-	if decoded, err := textfile.Decode([]byte(text)); err == nil && string(decoded) != text {
+	if decoded := string(textfile.EndLines(textfile.Decode([]byte(text)))); decoded != text {
 		// An application may log either form.
-		k.lines(string(decoded), secret)
+		k.lines(decoded, secret)
 	}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)

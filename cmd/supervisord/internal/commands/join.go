@@ -156,10 +156,7 @@ func readToken(stdin io.Reader, text, file string) (string, error) {
 		return strings.TrimSpace(string(data)), err
 	case text == "-":
 		data, err := io.ReadAll(io.LimitReader(stdin, maxToken))
-		if err == nil {
-			data, err = textfile.Decode(data)
-		}
-		return strings.TrimSpace(string(data)), err
+		return strings.TrimSpace(textfile.Decode(string(data))), err
 	}
 	return text, nil
 }

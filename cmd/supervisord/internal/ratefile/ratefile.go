@@ -47,10 +47,10 @@ func Read(r io.Reader) (Rates, error) {
 	if len(data) > maxSize {
 		return Rates{}, errors.New("the file exceeds the size limit of 64 MiB")
 	}
-	if data, err = textfile.Decode(data); err != nil {
-		return Rates{}, fmt.Errorf("%w: save it as CSV in UTF-8", err)
+	if data = textfile.Decode(data); slices.Contains(data, 0) {
+		return Rates{}, errors.New("the file is not text: save it as CSV in UTF-8")
 	}
-	t, err := readTable(data)
+	t, err := readTable(textfile.EndLines(data))
 	if err != nil {
 		return Rates{}, err
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -57,7 +58,7 @@ type list struct {
 // parse reads one hostname per line. It rejects a response that is something else, such as an error
 // page. One entry cannot cause that in a list that has others, because customers choose the entries.
 func parse(body string) (l list, err error) {
-	body = strings.TrimSpace(strings.TrimPrefix(body, "\ufeff"))
+	body = strings.TrimSpace(textfile.Decode(body))
 	l.names = map[string]bool{}
 	invalid := map[string]bool{}
 	for line := range strings.FieldsFuncSeq(body, func(r rune) bool { return r == '\n' || r == '\r' }) {
