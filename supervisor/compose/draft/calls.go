@@ -62,22 +62,32 @@ func (c *conversion) balanceCalls() {
 			all = append(all, c.callsInVariables(s)...)
 		}
 	}
-	for _, k := range all {
+	c.balance(slices.DeleteFunc(all, func(k call) bool {
 		s, ok := c.named(k.to.Host)
 		if !ok || s.Name == k.from || s.role != application || s.Ingress != nil || !s.mayServeHTTP(k.to.Port) {
-			continue
+			return true
 		}
 		// A service without a stable address may rely on its callers' addresses.
-		if !plan.Balanced(c.src.Project.Spec, s.Name) {
-			continue
+		return !plan.Balanced(c.src.Project.Spec, s.Name)
+	}))
+}
+
+// balance sets the key for the calls with which the file stays valid. The key does not suit every network, for
+// example one with internal: true. Each check reads the entire file, so the calls are tried together first.
+func (c *conversion) balance(calls []call) {
+	trial := *c
+	for _, k := range calls {
+		if s, _ := c.named(k.to.Host); trial.setInternal(s, k.to.Port) {
+			trial.notef("%s calls %s over HTTP on port %d, so x-ingress.internal balances those requests and avoids instances that fail", k.from, s.Name, k.to.Port)
 		}
-		// The key does not suit every network, for example one with internal: true.
-		trial := *c
-		if !trial.setInternal(s, k.to.Port) || trial.err != nil || c.check(trial.Text) != nil {
-			continue
-		}
-		c.Text = trial.Text
-		c.notef("%s calls %s over HTTP on port %d, so x-ingress.internal balances those requests and avoids instances that fail", k.from, s.Name, k.to.Port)
+	}
+	switch {
+	case len(calls) == 0:
+	case trial.err == nil && c.check(trial.Text) == nil:
+		c.File = trial.File
+	case len(calls) > 1:
+		c.balance(calls[:len(calls)/2])
+		c.balance(calls[len(calls)/2:])
 	}
 }
 

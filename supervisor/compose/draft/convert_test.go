@@ -89,6 +89,12 @@ func TestConvert(t *testing.T) {
 			if diff := cmp.Diff(string(*want), got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
+			for _, f := range files {
+				f.Data = append([]byte("\ufeff"), f.Data...)
+			}
+			if diff := cmp.Diff(got, result(t, source(t, a.Files[0].Data, files), o)); diff != "" {
+				t.Errorf("with byte order marks (-want +got):\n%s", diff)
+			}
 		})
 	}
 }
@@ -148,5 +154,38 @@ func TestConvertReportsMigrationsThatAVariableTurnsOn(t *testing.T) {
 		if got := result(t, src, draft.Options{}); strings.Contains(got, "runs migrations when it starts") != migrates {
 			t.Errorf("%s:\n%s", pair, got)
 		}
+	}
+}
+
+func TestConvertMergesUnquotedValues(t *testing.T) {
+	const base = "services:\n  web: {image: acme/web:1, expose: [80], environment: [A=1]}\n"
+	for _, value := range []string{"2026-03-04", "2026-03-04 05:06:07", "1.10", "1e3", "010", "0x1F", "yes", "True", "12345678901234567890"} {
+		over := "services:\n  web: {environment: {B: " + value + "}}\n"
+		src := source(t, []byte(base), fstest.MapFS{"srv/shop/override.yml": {Data: []byte(over)}})
+		if _, err := draft.Convert(t.Context(), src, draft.Options{}); err != nil {
+			t.Errorf("%s: %v", value, err)
+		}
+	}
+}
+
+// Allocations measure the work, and do not depend on the machine.
+func TestConvertScalesWithTheNumberOfBackends(t *testing.T) {
+	work := func(backends int) float64 {
+		text := "x-app: &app {restart: always}\nservices:\n"
+		for n := range backends {
+			text += fmt.Sprintf("  api%d:\n    <<: *app\n    image: acme/api:1\n    environment: [NEXT=http://api%d:80]\n    labels:\n"+
+				"      traefik.http.routers.r%[1]d.rule: Host(`s%[1]d.example.com`)\n      traefik.http.services.r%[1]d.loadbalancer.server.port: \"80\"\n",
+				n, (n+1)%backends)
+		}
+		src := source(t, []byte(text), nil)
+		return testing.AllocsPerRun(1, func() {
+			f, err := draft.Convert(t.Context(), src, draft.Options{})
+			if err != nil || bytes.Count(f.Text, []byte("x-autoscale")) != backends {
+				t.Fatalf("%v\n%s", err, f.Text)
+			}
+		})
+	}
+	if few, many := work(10), work(100); many > 20*few {
+		t.Errorf("10 backends take %.0f allocations, and 100 take %.0f", few, many)
 	}
 }

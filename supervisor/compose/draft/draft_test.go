@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v4"
+
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/compose/draft"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -20,13 +22,24 @@ func parsed(t *testing.T, text string) state.Spec {
 }
 
 func TestANewFileIsValid(t *testing.T) {
-	for _, image := range []string{"acme/backend:1.4", "nginx", "registry:5000/a/b.c@sha256:" + strings.Repeat("0", 64), "x/__:1"} {
+	for _, image := range []string{"acme/backend:1.4", "nginx", "registry:5000/a/b.c@sha256:" + strings.Repeat("0", 64), "x/__:1", "acme/2048:1", "a/null"} {
 		f := draft.New(draft.Options{Image: image, Port: 3000, Host: "api.example.com"})
 		spec := parsed(t, string(f.Text))
 		for name, s := range spec.Services {
-			if s.Container.Image != image || s.Ingress.Port != 3000 || s.Autoscale.Max != 4 {
+			if s.Container.Image != image || s.Ingress.Port != 3000 || s.Autoscale.Max != 4 || s.Ingress.StickyCookie == "" {
 				t.Errorf("%s: %+v", name, s)
 			}
+		}
+	}
+}
+
+func TestANewNameStaysText(t *testing.T) {
+	for _, name := range []string{"2048", "1.10", "true", "a:\n    privileged: true\n  b", "a #"} {
+		var file struct{ Services yaml.Node }
+		text := draft.New(draft.Options{Image: "a", Port: 80, Service: name}).Text
+		err := yaml.Unmarshal(text, &file)
+		if keys := file.Services.Content; err != nil || len(keys) != 2 || keys[0].Value != name || keys[0].ShortTag() != "!!str" {
+			t.Errorf("%q: %v\n%s", name, err, text)
 		}
 	}
 }
@@ -62,6 +75,9 @@ func TestFromAddsMissingKeys(t *testing.T) {
 			}
 			if s.Ingress == nil || s.Ingress.Port != tc.port || most != tc.max || len(s.Container.Ports) > 0 {
 				t.Errorf("%+v\n%s", s, f.Text)
+			}
+			if s.Ingress != nil && (s.Ingress.StickyCookie != "") != (most > 0) {
+				t.Errorf("sticky does not come with x-autoscale:\n%s", f.Text)
 			}
 			if notes := fmt.Sprint(f.Notes); !strings.Contains(notes, tc.says) {
 				t.Errorf("it says %s", notes)

@@ -3,6 +3,7 @@ package draft
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -61,7 +62,7 @@ func rewrite(lines [][]byte, in *yaml.Node, path []string, f change) ([]byte, er
 	}
 	var entry []byte
 	if v := changed(lookup(in, path[0]), path[1:], f); v != nil {
-		key := scalar(path[0])
+		key := word(path[0])
 		key.LineComment = comment
 		written, err := encode(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{key, v}})
 		if err != nil {
@@ -204,7 +205,7 @@ func changed(n *yaml.Node, path []string, f change) *yaml.Node {
 		n.Content = slices.Delete(n.Content, i, i+2)
 	}
 	if v != nil {
-		n.Content = append(n.Content, scalar(path[0]), v)
+		n.Content = append(n.Content, word(path[0]), v)
 	}
 	return n
 }
@@ -234,6 +235,18 @@ func encode(n *yaml.Node) ([]byte, error) {
 // scalar returns a plain scalar, whose type follows from its text.
 func scalar(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }
 
+// plainWord matches the strings that YAML reads as such without quotes, except for its keywords.
+var plainWord = regexp.MustCompile(`^[a-zA-Z_][\w.-]*$`)
+
+// word returns a string that has quotes if it may need them, as 2048 does.
+func word(text string) *yaml.Node {
+	n := scalar(text)
+	if !plainWord.MatchString(text) || slices.Contains([]string{"true", "false", "null"}, strings.ToLower(text)) {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	return n
+}
+
 // quoted returns a string that is not interpolated.
 func quoted(text string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: strings.ReplaceAll(text, "$", "$$")}
@@ -255,6 +268,6 @@ func mapping() *yaml.Node { return &yaml.Node{Kind: yaml.MappingNode, Style: yam
 
 // with adds a key to a mapping and returns the mapping.
 func with(mapping *yaml.Node, key string, v *yaml.Node) *yaml.Node {
-	mapping.Content = append(mapping.Content, scalar(key), v)
+	mapping.Content = append(mapping.Content, word(key), v)
 	return mapping
 }

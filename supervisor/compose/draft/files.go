@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/textfile"
 	"github.com/supervisord/supervisord/supervisor/compose"
 	"github.com/supervisord/supervisord/supervisor/compose/internal/proxyconf"
 )
@@ -27,7 +28,7 @@ func (d disk) read(name string) (string, bool) {
 		return "", false
 	}
 	data, err := fs.ReadFile(d.FS, name)
-	return string(data), err == nil
+	return string(textfile.EndLines(textfile.Decode(data))), err == nil
 }
 
 func (d disk) isFile(name string) bool {

@@ -65,6 +65,9 @@ type conversion struct {
 	done map[string]bool
 	// retired is the set of services that x-ingress replaces. It may be nil.
 	retired map[string]bool
+	// scaled lists the services that have gained x-autoscale.
+	scaled []service
+	index  *index
 	// calls lists the requests of a proxy that stays.
 	calls []call
 	// err is the first error of an edit. Later edits do nothing.
@@ -72,19 +75,17 @@ type conversion struct {
 }
 
 func convert(src Source, o Options, check func([]byte) error) (File, error) {
-	text, err := textfile.Decode(src.Text)
-	if err != nil {
-		return File{}, err
-	}
+	text := textfile.EndLines(textfile.Decode(src.Text))
 	crlf := bytes.Contains(text, []byte("\r\n"))
 	if text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")); !bytes.HasSuffix(text, []byte("\n")) {
 		text = append(text, '\n')
 	}
-	c := &conversion{File: File{Text: text}, Options: o, src: src, services: servicesOf(src, o), check: check, done: map[string]bool{}}
+	c := &conversion{File: File{Text: text}, Options: o, src: src, services: servicesOf(src, o), check: check, done: map[string]bool{}, index: &index{}}
 	if err := c.route(); err != nil {
 		return File{}, err
 	}
 	c.balanceCalls()
+	c.bindClients()
 	if c.Email != "" && c.get("x-supervisor", "tls") == nil {
 		c.actionf("--email was not used, because it applies only to a site that already has HTTPS: "+
 			"to turn HTTPS on, set x-ingress.tls to auto and x-supervisor.tls.email to %s", c.Email)
@@ -163,7 +164,7 @@ func (c *conversion) change(f change, path ...string) {
 	if c.err != nil {
 		return
 	}
-	text, err := edit(c.Text, path, f)
+	text, err := c.index.edit(c.Text, path, f)
 	if c.err = err; err == nil {
 		c.Text = text
 	}
@@ -175,11 +176,10 @@ func (c *conversion) set(v *yaml.Node, path ...string) {
 
 // get returns the value at path as the file has it now, or nil.
 func (c *conversion) get(path ...string) *yaml.Node {
-	var doc yaml.Node
-	if yaml.Unmarshal(c.Text, &doc) != nil || len(doc.Content) == 0 {
+	v := c.index.of(c.Text).root
+	if v == nil {
 		return nil
 	}
-	v := doc.Content[0]
 	for _, key := range path {
 		if v = lookup(v, key); v == nil {
 			return nil

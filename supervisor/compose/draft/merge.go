@@ -49,12 +49,8 @@ func withOverrides(ctx context.Context, src Source) (Source, error) {
 
 // mappingIn returns the top level of a file, without aliases.
 func mappingIn(text []byte) (*yaml.Node, error) {
-	text, err := textfile.Decode(text)
-	if err != nil {
-		return nil, err
-	}
 	var doc yaml.Node
-	if err := yaml.Unmarshal(text, &doc); err != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.MappingNode {
+	if err := yaml.Unmarshal(textfile.Decode(text), &doc); err != nil || len(doc.Content) != 1 || doc.Content[0].Kind != yaml.MappingNode {
 		return nil, errors.Join(errors.New("the file is not a mapping"), err)
 	}
 	return withoutMergeKeys(expanded(doc.Content[0])), nil
@@ -129,6 +125,13 @@ func mergedByCompose(path []string, base, over *yaml.Node) (*yaml.Node, error) {
 		for _, key := range slices.Backward(path) {
 			v = with(mapping(), key, v)
 		}
+		// The library would rewrite a date in another format.
+		find(v, func(date *yaml.Node) bool {
+			if date.Kind == yaml.ScalarNode && date.ShortTag() == "!!timestamp" {
+				date.Tag, date.Style = "!!str", yaml.DoubleQuotedStyle
+			}
+			return false
+		})
 		if err := v.Decode(&files[n]); err != nil {
 			return nil, err
 		}

@@ -49,21 +49,26 @@ func New(o Options) File {
 	if o.Host == "" {
 		f.note("it responds to every hostname because none was specified: set services." + o.Service + ".x-ingress.hosts")
 	}
-	last := scale
+	last, sticky := scale, ", sticky: {cookie: "+sessionCookie+"}"
 	if kept := o.declaredBy(o.Image); len(kept) > 0 {
-		last = "x-backup: {engine: files, to: [" + backupDir + "]}"
+		last, sticky = "x-backup: {engine: files, to: ["+backupDir+"]}", ""
 		f.note("it runs as a single instance with one CPU, because " + keepsVolumes(kept))
 		f.note(backupNote)
 	} else {
 		f.note("each instance can use one CPU, and it scales between 1 and 4 instances with load: adjust deploy.resources.limits and x-autoscale")
+		f.note(stickyNote(o.Service))
 	}
 	f.note("an instance is ready when it accepts connections on port " + strconv.Itoa(o.Port) + ": set x-ingress.health.path to a path that returns 200")
+	key := o.Service
+	if word(key).Style != 0 {
+		key = strconv.Quote(key)
+	}
 	f.Text = []byte(`# docs/reference/configuration.md explains all keys. The file works with docker compose, too.
 services:
-  ` + o.Service + `:
+  ` + key + `:
     image: ` + strconv.Quote(o.Image) + `
     # environment: {LOG_LEVEL: info}
-` + indent("    ", limits, ingress(o), last))
+` + indent("    ", limits, ingress(o, sticky), last))
 	return f
 }
 
@@ -79,8 +84,8 @@ const (
 	scale  = "x-autoscale: {min: 1, max: 4}"
 )
 
-func ingress(o Options) string {
-	return "x-ingress: {hosts: [" + strconv.Quote(cmp.Or(o.Host, AnyHost)) + "], port: " + strconv.Itoa(o.Port) + "}"
+func ingress(o Options, more string) string {
+	return "x-ingress: {hosts: [" + strconv.Quote(cmp.Or(o.Host, AnyHost)) + "], port: " + strconv.Itoa(o.Port) + more + "}"
 }
 
 func indent(by string, lines ...string) string {

@@ -38,9 +38,35 @@ func (c *conversion) scale(s service) {
 	least := max(s.Replicas, 1)
 	most := max(4, 2*least)
 	c.setOwn(with(with(mapping(), "min", scalar(strconv.Itoa(least))), "max", scalar(strconv.Itoa(most))), s, "x-autoscale")
-	c.notef("%s scales between %d and %d instances with load, so it must not keep sessions in memory: adjust x-autoscale", s.Name, least, most)
+	c.notef("%s scales between %d and %d instances with load: adjust x-autoscale", s.Name, least, most)
+	c.scaled = append(c.scaled, s)
 	if migrates.MatchString(s.command()) || slices.ContainsFunc(s.Container.Environment, migratesByVariable.MatchString) {
 		c.notef("every instance of %s runs migrations when it starts: move them to a service that it depends on with condition: service_completed_successfully", s.Name)
+	}
+}
+
+// sessionCookie is the value of x-ingress.sticky.cookie. Any name works, because nginx sets its own cookie.
+const sessionCookie = "session"
+
+func stickyNote(service string) string {
+	return "each visitor stays with one instance of " + service + ": remove x-ingress.sticky if sessions are in a database or a cookie, so that load spreads evenly"
+}
+
+// bindClients keeps the sessions of the services that have become scalable, which may be in an instance's memory or files.
+func (c *conversion) bindClients() {
+	for _, s := range c.scaled {
+		at := []string{"services", s.Name, "x-ingress"}
+		switch in := c.get(at...); {
+		case in == nil && s.Replicas <= 1:
+			c.set(nil, "services", s.Name, "x-autoscale")
+			c.Notes = slices.DeleteFunc(c.Notes, func(note string) bool { return strings.HasPrefix(note, s.Name+" scales between ") })
+			c.notef("%s has one instance, because nothing would keep a visitor with the same instance: add x-autoscale if sessions are in a database or a cookie", s.Name)
+		case in == nil:
+			// The service has always had several instances.
+		case lookup(in, "sticky") == nil && lookup(in, "balance") == nil:
+			c.set(with(mapping(), "cookie", scalar(sessionCookie)), append(at, "sticky")...)
+			c.note(stickyNote(s.Name))
+		}
 	}
 }
 
