@@ -1,6 +1,8 @@
 package compose
 
 import (
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -54,6 +56,8 @@ func restartOf(s types.ServiceConfig) (policy string, attempts int) {
 type jobs struct {
 	*report
 	awaited map[string]bool
+	// project may be nil.
+	project *types.Project
 }
 
 // of returns the job settings of a service that runs to completion, or nil. A
@@ -72,6 +76,11 @@ func (b jobs) of(p place, s state.Service, config types.ServiceConfig) *state.Jo
 		return &state.Job{Attempts: max(1, attempts)}
 	case policy == types.RestartPolicyAlways || policy == types.RestartPolicyUnlessStopped:
 		return nil
+	case b.onlySeemsToServe(s, config):
+		// The lender may have passed on its restart policy too, which then says nothing about this service.
+		if lender, _ := restartOf(b.lenderOf(config)); policy == types.RestartPolicyNo && lender != policy {
+			return &state.Job{Attempts: 1}
+		}
 	case serves(s, config):
 		if policy == types.RestartPolicyNo && s.Global {
 			b.warn(p.child("restart"), "has no effect: the service is global, so an instance that exits is replaced")
@@ -152,6 +161,41 @@ func awaitedServices(project *types.Project) map[string]bool {
 		}
 	}
 	return awaited
+}
+
+// onlySeemsToServe reports whether a service's only marks of a server are those of another service, as with a
+// YAML anchor or extends, and no service waits for its health check.
+func (b jobs) onlySeemsToServe(s state.Service, config types.ServiceConfig) bool {
+	unmarked := config
+	unmarked.HealthCheck, unmarked.Expose = nil, nil
+	if !serves(s, config) || serves(s, unmarked) || b.lenderOf(config).Name == "" {
+		return false
+	}
+	for _, other := range b.project.Services {
+		if other.DependsOn[config.Name].Condition == types.ServiceConditionHealthy {
+			return false
+		}
+	}
+	return true
+}
+
+// lenderOf returns a service that has the same image, health check and exposed ports as one with a command,
+// but runs another command. It prefers a service with another restart policy, and returns the zero value if there is none.
+func (b jobs) lenderOf(config types.ServiceConfig) (lender types.ServiceConfig) {
+	command := slices.Concat(config.Entrypoint, config.Command)
+	if b.project == nil || len(command) == 0 {
+		return lender
+	}
+	for _, name := range b.project.ServiceNames() {
+		other := b.project.Services[name]
+		same := other.Image == config.Image && reflect.DeepEqual(other.HealthCheck, config.HealthCheck) &&
+			(len(config.Expose) == 0 || slices.Equal(other.Expose, config.Expose))
+		preferred := lender.Name == "" || other.Restart != config.Restart
+		if same && preferred && !slices.Equal(slices.Concat(other.Entrypoint, other.Command), command) {
+			lender = other
+		}
+	}
+	return lender
 }
 
 // serves reports whether a service appears to be a server.

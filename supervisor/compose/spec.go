@@ -175,7 +175,7 @@ func setDrain(s *state.Service, written time.Duration) {
 
 // job sets the job of a service that runs to completion. schedule may be nil.
 func (b *builder) job(p place, s *state.Service, config types.ServiceConfig, schedule *value) {
-	ends := jobs{b.report, b.awaited}
+	ends := jobs{b.report, b.awaited, b.project}
 	s.Job = ends.of(p, *s, config)
 	if schedule != nil {
 		s.Job = ends.scheduled(p, *s, config, readJobSchedule(b.report, p.child("x-schedule"), schedule))
