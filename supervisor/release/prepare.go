@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
@@ -84,7 +85,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	}
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.erasedBySleep(spec), rebuildWarnings(spec, d), differences,
-		state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec),
+		state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec), scheduleZones(spec, time.Now()),
 		r.hiddenFiles(ctx, c, spec), undoneDeploys(c, spec, d))
 	return spec, warnings, err
 }
