@@ -11,7 +11,7 @@ import (
 //
 // Every Error passes through conceal, which removes all quoted text that is not known to
 // be harmless. That form is for the author of the file. Public is for everyone else: it
-// copies no text from the problem at all.
+// copies no text from the problem, unless that is about a short number.
 
 var (
 	// quotedText matches what quote and the %q verb produce.
@@ -143,7 +143,7 @@ func (p place) shown() place {
 }
 
 // Public describes the error for readers who may not read the project. It has the position,
-// the key up to its last part that supervisord defines, and otherwise only fixed text.
+// the key up to its last part that supervisord defines, and otherwise only fixed text and short numbers.
 func (e *Error) Public() string {
 	var words []string
 	want := ""
@@ -164,10 +164,17 @@ func (e *Error) Public() string {
 	if len(key) > 0 {
 		position += key.String() + ": "
 	}
+	if len(key) == len(split(e.Key)) && aboutNumber.MatchString(e.Problem) && !strings.Contains(e.Want, `"`) {
+		return e.Error()
+	}
 	return position + publicProblem(e.Problem) + want
 }
 
-var listIndex = regexp.MustCompile(`^\[\d+\]$`)
+var (
+	listIndex = regexp.MustCompile(`^\[\d+\]$`)
+	// aboutNumber matches a problem that starts with a short number or duration, and quotes nothing else.
+	aboutNumber = regexp.MustCompile(`^"?-?[\d.]{1,5}(%|ms|[smhdw]|(h\d+)?m\d+s|[kmgKMG]i?[bB]?)?"?([: ][^"]*)?$`)
+)
 
 // publicProblem returns the fixed phrase that classifies a problem.
 func publicProblem(problem string) string {

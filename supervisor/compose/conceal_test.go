@@ -79,6 +79,13 @@ func TestMistypedSecretsAreNotQuoted(t *testing.T) {
 		{"environment: {A: !Mk7q }", `starts with "!"`, "services.web.environment: not supported"},
 		{"environment: {A=Mk7q-key}", "environment.A=…: missing variable name", "services.web.environment: missing"},
 		{"DB_PASSWORD:Mk7q-key: x", "services.web.DB_PASSWORD:…: unknown key", "4:5: services: unknown key"},
+		{
+			"x-autoscale: {min: 1, max: 4, cpu: {scale_out_above: 30%, scale_in_below: 70%}}",
+			"70% must be less than scale_out_above 30%", "cpu.scale_in_below: 70% must be less than scale_out_above 30%",
+		},
+		{"x-autoscale: {min: 5, max: 4}", "min 5", "min 5"},
+		{"x-ingress: {hosts: [_], port: 70000}", `"70000"`, `"70000"`},
+		{"x-ingress: {hosts: [_], port: 70 Mk7q}", "invalid value", "port: invalid"},
 		{"imge: Mk7q-value", `did you mean "image"?`, "services.web.imge: unknown key"},
 		{`x-ingress: {hosts: [_], port: 80, request_headers: {X-Key: "Mk7q\nheader"}}`, "request_headers.X-Key: ", "request_headers: invalid"},
 		{"secrets: [k]\nsecrets: {k: {environment: \"${SECRET}\"}}", "secrets.k.environment: the variable", "secrets.k.environment: invalid"},
