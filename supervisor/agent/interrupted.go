@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"sync"
 	"time"
@@ -58,12 +59,15 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 	}
 	after, err := a.Engine.Inspect(ctx, k.ID)
 	a.warnUnreadWork(ctx, k, err)
-	// If a container has taken its time and exited cleanly, the jobs have probably finished since they were last read.
-	if len(jobs) > 0 && (after.ExitCode != 0 || readAt.Sub(signaled) < promptExit) {
-		e.Names = jobs[:min(len(jobs), maxNamedJobs)]
-		if after.ExitCode == 0 {
-			e.Reason = "it exited immediately with code 0, so the jobs may also have just finished"
-		}
+	e.Names = jobs[:min(len(jobs), maxNamedJobs)]
+	// A worker that exits cleanly looks the same whether it has finished its last job or given that job up.
+	waited := readAt.Sub(signaled)
+	switch {
+	case len(jobs) == 0 || after.ExitCode != 0:
+	case waited < promptExit:
+		e.Reason = "it exited immediately with code 0, so the jobs may also have just finished"
+	default:
+		e.Reason = fmt.Sprintf("it exited with code 0 after %s, so the jobs may also have just finished", waited.Round(time.Second))
 	}
 	// Unlike nginx, other callers keep idle connections open, which a server closes when it shuts down cleanly.
 	active, _ := c.Service(i.Service)
@@ -74,6 +78,10 @@ func (a *Agent) stopAndReport(ctx context.Context, c state.Cluster, op Op) error
 	}
 	if e.Count == 0 && len(e.Names) == 0 {
 		return nil
+	}
+	if e.Count == 0 && after.ExitCode == 0 && waited >= promptExit {
+		// Every worker that finishes its job on the stop signal gets here.
+		e.Severity = state.SeverityInfo
 	}
 	return a.report(ctx, state.Note{Event: e})
 }

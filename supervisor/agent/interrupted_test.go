@@ -37,12 +37,14 @@ func TestEventNamesInterruptedWork(t *testing.T) {
 		stopTakes, jobTakes time.Duration
 		clients             int
 		lost                []string
+		uncertain           bool
 	}{
-		"killed during the job":     {stopTakes: time.Hour, jobTakes: time.Hour, lost: []string{"invoice-7"}},
-		"killed after the job":      {stopTakes: time.Hour, jobTakes: 5 * time.Second},
-		"finishes the job and ends": {stopTakes: 5 * time.Second, jobTakes: time.Hour},
-		"exits during the job":      {stopTakes: 10 * time.Millisecond, jobTakes: time.Hour, lost: []string{"invoice-7"}},
-		"connections stay open":     {stopTakes: time.Second, clients: 2},
+		"killed during the job":       {stopTakes: time.Hour, jobTakes: time.Hour, lost: []string{"invoice-7"}},
+		"killed after the job":        {stopTakes: time.Hour, jobTakes: 5 * time.Second},
+		"gives the job up or ends it": {stopTakes: 3 * time.Second, jobTakes: time.Hour, lost: []string{"invoice-7"}, uncertain: true},
+		"exits after the job":         {stopTakes: 5 * time.Second, jobTakes: 3 * time.Second},
+		"exits during the job":        {stopTakes: 10 * time.Millisecond, jobTakes: time.Hour, lost: []string{"invoice-7"}},
+		"connections stay open":       {stopTakes: time.Second, clients: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onHost(t, behaving(agenttest.Behaviour{StopTakes: tc.stopTakes}), agenttest.BalancerOptions{}, func(r *rig) {
@@ -60,6 +62,8 @@ func TestEventNamesInterruptedWork(t *testing.T) {
 					}
 				} else if len(got) != 1 || !slices.Equal(got[0].Names, tc.lost) || got[0].Count != tc.clients {
 					t.Errorf("got %+v, want the jobs %v and %d connections", got, tc.lost, tc.clients)
+				} else if (got[0].Severity == state.SeverityInfo) != tc.uncertain {
+					t.Errorf("the severity is %s", got[0].Severity)
 				}
 			})
 		})

@@ -153,13 +153,18 @@ func (a *Agent) clear(ctx context.Context, c state.Cluster, op Op) error {
 // lastLines records the tail of a container's log as an event.
 func (a *Agent) lastLines(ctx context.Context, op Op) error {
 	if op.Container.ID != "" {
-		const read, lines, longest = 50, 5, 1000
+		const read, lines, longest = 500, 5, 1000
 		tail, err := a.Engine.Tail(ctx, op.Container.ID, read)
 		switch {
 		case err != nil:
 			a.Log.WarnContext(ctx, "cannot read the last log lines", "instance", op.Instance.Name, "err", err)
 		case len(tail) > 0:
-			text := excerpt.Tail(strings.Join(headlines(tail, lines), " | "), longest)
+			shown := headlines(tail, lines)
+			for n, line := range shown {
+				// An error's message comes first in its line.
+				shown[n] = excerpt.Head(line, longest/2)
+			}
+			text := excerpt.Tail(strings.Join(shown, " | "), longest)
 			e := state.Event{Kind: state.EventInstanceLog, Service: op.Instance.Service, Instance: op.Instance.Name,
 				Host: a.Host, Detail: text}
 			return a.report(ctx, state.Note{Event: e})

@@ -3,8 +3,8 @@ package agent
 import (
 	"cmp"
 	"context"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -69,15 +69,16 @@ func (a *Agent) reportRedirect(ctx context.Context, s state.Service, c Container
 	}
 }
 
-// headlines returns the last n lines of a log. If the log is longer, blank and indented
-// lines are skipped, so that a stack trace does not push out its error message.
+// traceLine matches the lines of a stack trace: blank and indented lines, and the frames of PHP and Go.
+var traceLine = regexp.MustCompile(`^([ \t]|\s*$|#\d+ |(PHP )?Stack trace:|PHP +\d+\. |\[stacktrace\]|goroutine \d+ \[|created by |[\w./-]+\.[\w.*()\[\]-]+\([^)]*\)$)`)
+
+// headlines returns the last n lines of a log. If the log is longer, stack traces are skipped,
+// so that they do not push out their error messages.
 func headlines(log []string, n int) []string {
 	if len(log) <= n {
 		return log
 	}
-	if rest := slices.DeleteFunc(slices.Clone(log), func(line string) bool {
-		return strings.TrimSpace(line) == "" || line[0] == ' ' || line[0] == '\t'
-	}); len(rest) > 0 {
+	if rest := slices.DeleteFunc(slices.Clone(log), traceLine.MatchString); len(rest) > 0 {
 		log = rest
 	}
 	return log[max(0, len(log)-n):]

@@ -41,3 +41,16 @@ func TestHeadlinesKeepErrorAboveStackTrace(t *testing.T) {
 		t.Errorf("all lines are indented: got %q", got)
 	}
 }
+
+func TestHeadlinesSkipUnindentedFrames(t *testing.T) {
+	for message, trace := range map[string]string{
+		"PHP Fatal error:  Uncaught Exception: no key in /app/a.php:3": "Stack trace:\n" + strings.Repeat("#11 /app/a.php(9): f(5)\n", 15) + "#15 {main}\n  thrown in /app/a.php on line 3",
+		"panic: no key":      "\ngoroutine 1 [running]:\n" + strings.Repeat("net/http.(*conn).serve(0xc000, {0x1, 0x2})\n\t/a.go:3 +0x25\nmain.main()\n\t/a.go:9\n", 5) + "created by main.run",
+		"exit(1) was called": "\n\n",
+	} {
+		log := strings.Split("starting\n"+message+"\n"+trace, "\n")
+		if got := headlines(log, 1); !slices.Equal(got, []string{message}) {
+			t.Errorf("got %q, want %q", got, message)
+		}
+	}
+}
