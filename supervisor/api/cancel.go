@@ -43,7 +43,11 @@ func (s *server) cancel(r *http.Request) (any, error) {
 	}
 	k, err := plan.ChooseCancellation(c, body.Service, cmp.Or(body.By, "an operator"))
 	if refusal, refused := errors.AsType[*plan.Refusal](err); refused {
-		return nil, &Error{Status: http.StatusConflict, Message: refusal.Message, Hint: refusal.Hint}
+		e := &Error{Status: http.StatusConflict, Message: refusal.Message, Hint: refusal.Hint}
+		if refusal.Reason == plan.RefusalUnknown {
+			e.Status = http.StatusNotFound
+		}
+		return nil, e
 	} else if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -19,31 +20,52 @@ type Cancellation struct {
 // ChooseCancellation returns what to cancel in the view's project. If service is "", there must be only one
 // choice. Any error is a *Refusal.
 func ChooseCancellation(c state.Cluster, service, by string) (Cancellation, error) {
-	if rollback, restored := rollbackCancellation(c, by); len(restored) > 0 && (service == "" || slices.Contains(restored, service)) {
+	rollback, restored := rollbackCancellation(c, by)
+	if len(restored) > 0 && (service == "" || slices.Contains(restored, service)) {
 		return rollback, nil
 	}
 	var choices []Cancellation
 	var names []string
+	running := restored
 	for t := range c.Tasks.Values() {
 		changed := []string{t.Uses()}
 		if t.Kind == state.TaskMove {
 			changed = t.Services()
 		}
-		if t.ChangesLiveData() && c.Owns(changed[0]) && (service == "" || slices.Contains(changed, service)) {
+		if !t.ChangesLiveData() || !c.Owns(changed[0]) {
+			continue
+		}
+		if running = append(running, changed[0]); service == "" || slices.Contains(changed, service) {
 			choices = append(choices, Cancellation{Command: state.CancelTask{ID: t.ID, Service: t.Service, By: by}, Task: t})
 			names = append(names, changed[0])
 		}
 	}
 	switch {
 	case len(choices) == 0:
-		return Cancellation{}, &Refusal{
-			Reason: RefusalUnavailable, Message: "there is no restore, move or rollback with data to cancel",
-			Hint: "it may have finished; run supervisord events",
-		}
+		return Cancellation{}, nothingToCancel(c, service, running)
 	case len(choices) > 1:
 		return Cancellation{}, &Refusal{Reason: RefusalUnavailable, Message: "several tasks are running", Hint: "name one of " + strings.Join(names, ", ")}
 	}
 	return choices[0], nil
+}
+
+// nothingToCancel explains that no task matches. running lists the services whose tasks could be canceled.
+func nothingToCancel(c state.Cluster, service string, running []string) *Refusal {
+	r := &Refusal{
+		Reason: RefusalUnavailable, Message: "there is no restore, move or rollback with data to cancel",
+		Hint: "it may have finished; run supervisord events",
+	}
+	_, known := c.Spec.Services[service]
+	known = known || slices.ContainsFunc(c.Spec.Databases, func(d state.Database) bool { return d.Name == service })
+	if service != "" && !known {
+		r = &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("unknown service %q", service), Hint: "no restore or move is running"}
+	} else if service != "" {
+		r.Message = service + " has no restore, move or rollback with data to cancel"
+	}
+	if running = slices.Compact(slices.Sorted(slices.Values(running))); len(running) > 0 {
+		r.Hint = "the data of " + strings.Join(running, ", ") + " is still being replaced or moved; to cancel that, run supervisord cancel " + running[0]
+	}
+	return r
 }
 
 // rollbackCancellation returns the cancellation of the rollback with data in progress, and the services that it restores.

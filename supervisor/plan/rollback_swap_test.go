@@ -241,6 +241,10 @@ func TestRollbackCanBeCanceledUntilItsSwap(t *testing.T) {
 			if err := w.cancel("web"); err == nil {
 				t.Error("the rollback was canceled by the name of a service whose data it does not replace")
 			}
+			mistyped, _ := errors.AsType[*plan.Refusal](w.cancel("bd"))
+			if mistyped == nil || mistyped.Reason != plan.RefusalUnknown || !strings.Contains(mistyped.Hint, "supervisord cancel db") {
+				t.Errorf("a mistyped service: %#v", mistyped)
+			}
 			if err := w.cancel(""); err != nil {
 				t.Fatal(err)
 			}
