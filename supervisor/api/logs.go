@@ -183,8 +183,8 @@ func loggedByNginx(c state.Cluster, service string) iter.Seq[part] {
 	}
 }
 
-// maxLine limits the length of a line. Docker itself splits lines at 16 KiB.
-const maxLine = 64 << 10
+// maxLine limits the length of a line. The hosts split a container's lines at 256 KiB.
+const maxLine = 257 << 10
 
 // splitter is a writer that splits its input into lines.
 type splitter struct {

@@ -203,3 +203,28 @@ func TestInfo(t *testing.T) {
 		t.Errorf("got %+v", i)
 	}
 }
+
+func TestLongLogLinesHaveOneTimestamp(t *testing.T) {
+	e := kit.New(t)
+	want := []string{strings.Repeat("a", 20_000), "b", strings.Repeat("c", 16<<10), strings.Repeat("d", 16<<10-1), strings.Repeat("e", 70_000)}
+	for _, tty := range []bool{false, true} {
+		spec := e.Container(append([]string{"echo"}, want...)...)
+		spec.Settings.Terminal = tty
+		c := e.Run(e.Launch(spec))
+		var log bytes.Buffer
+		if err := e.Logs(t.Context(), c.ID, engine.LogOptions{Follow: true, Timestamps: true}, &log, &log); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for line := range strings.Lines(log.String()) {
+			_, text, _ := strings.Cut(strings.TrimSpace(line), " ")
+			got = append(got, text)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("with tty %t: got %.40q", tty, got)
+		}
+		if err := e.Remove(t.Context(), c.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/pkg/stdcopy"
 )
 
 // LogOptions selects part of a container's log.
@@ -54,12 +54,11 @@ func (e *Engine) logs(ctx context.Context, id string, o LogOptions, stdout, stde
 		return err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	if c.Config.Tty {
-		_, err = io.Copy(stdout, log)
-		return err
+	if !o.Timestamps {
+		return copyMessages(stdout, stderr, log, c.Config.Tty)
 	}
-	_, err = stdcopy.StdCopy(stdout, stderr, log)
-	return err
+	out, errs := &lineJoiner{to: stdout}, &lineJoiner{to: stderr}
+	return cmp.Or(copyMessages(out, errs, log, c.Config.Tty), out.flush(), errs.flush())
 }
 
 // Tail returns the last n lines of a container's log, oldest first, stdout and

@@ -24,6 +24,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -52,6 +53,9 @@ func run(what string, args []string) error {
 		return hold(args[0], args[1])
 	case "print":
 		return lines(args[0])
+	case "echo":
+		_, err := fmt.Println(strings.Join(args, "\n"))
+		return err
 	case "cat":
 		if _, err := io.Copy(os.Stdout, os.Stdin); err != nil {
 			return err
