@@ -26,10 +26,16 @@ const (
 	maxSavedLines = 5000
 	maxSavedBytes = 1 << 20
 	// A host retains at most maxSavedLogs logs with maxSavedTotal bytes.
-	maxSavedLogs  = 1000
+	maxSavedLogs  = 4000
 	maxSavedTotal = 64 << 20
-	// maxSavedPerName keeps a crash loop or a frequent job from displacing all other logs.
-	maxSavedPerName = 10
+	// The last minSavedPerName logs of each name come first, so that a crash loop or a frequent job displaces no
+	// other log. Earlier logs stay while those of the name have at most maxSavedBytes, in blocks of blockSize.
+	minSavedPerName = 10
+	blockSize       = 4096
+	// gapEnding ends the name of an empty file whose time is that of the last removed log of its series.
+	// The file stays for gapRetention, as long as the events that lead to the series.
+	gapEnding    = "@gap"
+	gapRetention = 14 * 24 * time.Hour
 )
 
 // SavedLogs stores the end of the logs of the containers that this host has removed. Logs may
@@ -108,20 +114,49 @@ func (s *SavedLogs) store(name string, content []byte, at time.Time) error {
 
 func (s *SavedLogs) prune() error {
 	files, err := s.list("")
-	var size int64
-	count := 0
-	perSeries := map[string]int{}
-	for _, f := range slices.Backward(files) {
-		series, _, _ := strings.Cut(f.Name(), "@")
-		if perSeries[series] == maxSavedPerName || count == maxSavedLogs || size+f.Size() > maxSavedTotal {
-			err = errors.Join(err, os.Remove(filepath.Join(s.Dir, f.Name())))
-			continue
+	for _, gap := range files {
+		if isGap(gap) && time.Since(gap.ModTime()) > gapRetention {
+			err = errors.Join(err, os.Remove(filepath.Join(s.Dir, gap.Name())))
 		}
-		perSeries[series]++
-		count, size = count+1, size+f.Size()
+	}
+	for _, f := range beyondLimits(slices.DeleteFunc(files, isGap)) {
+		series, _, _ := strings.Cut(f.Name(), "@")
+		err = errors.Join(err, os.Remove(filepath.Join(s.Dir, f.Name())), s.store(series+gapEnding, nil, f.ModTime()))
 	}
 	return err
 }
+
+func isGap(f fs.FileInfo) bool { return strings.HasSuffix(f.Name(), gapEnding) }
+
+// beyondLimits returns the logs to remove. Both lists start with the oldest.
+func beyondLimits(files []fs.FileInfo) (removed []fs.FileInfo) {
+	var recent, earlier []fs.FileInfo
+	counts, sizes := map[string]int{}, map[string]int64{}
+	for _, f := range slices.Backward(files) {
+		series, _, _ := strings.Cut(f.Name(), "@")
+		counts[series]++
+		switch sizes[series] += max(f.Size(), blockSize); {
+		case counts[series] <= minSavedPerName:
+			recent = append(recent, f)
+		case sizes[series] <= maxSavedBytes:
+			earlier = append(earlier, f)
+		default:
+			removed = append(removed, f)
+		}
+	}
+	count, size := 0, int64(0)
+	for _, f := range slices.Concat(recent, earlier) {
+		if count == maxSavedLogs || size+f.Size() > maxSavedTotal {
+			removed = append(removed, f)
+		} else {
+			count, size = count+1, size+f.Size()
+		}
+	}
+	slices.SortFunc(removed, byTime)
+	return removed
+}
+
+func byTime(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) }
 
 // RemoveProject deletes the logs of a side project, including imported ones.
 func (s *SavedLogs) RemoveProject(project string) error {
@@ -154,7 +189,7 @@ func (s *SavedLogs) list(prefix string) (files []fs.FileInfo, err error) {
 		}
 		files = append(files, info)
 	}
-	slices.SortFunc(files, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	slices.SortFunc(files, byTime)
 	return files, nil
 }
 
@@ -165,8 +200,13 @@ func (s *SavedLogs) write(ctx context.Context, prefix string, q exchange.LogQuer
 	s.mu.Lock()
 	files, err := s.list(prefix + seriesOf(cmp.Or(q.Failed, q.Stopped), q.Failed != "") + "@")
 	s.mu.Unlock()
-	if len(files) == 0 {
-		return err
+	var incomplete error
+	if at := slices.IndexFunc(files, isGap); at >= 0 && !q.Since.IsZero() && files[at].ModTime().After(q.Since) {
+		incomplete = fmt.Errorf("the logs of the containers that were removed until %s were dropped to save space",
+			files[at].ModTime().UTC().Format(time.RFC3339))
+	}
+	if files = slices.DeleteFunc(files, isGap); len(files) == 0 {
+		return cmp.Or(err, incomplete)
 	}
 	if q.Since.IsZero() {
 		files = files[len(files)-1:]
@@ -176,7 +216,6 @@ func (s *SavedLogs) write(ctx context.Context, prefix string, q exchange.LogQuer
 		return err
 	}
 	var text strings.Builder
-	var incomplete error
 	for _, f := range files {
 		content, err := os.ReadFile(filepath.Join(s.Dir, f.Name()))
 		if err == nil {
@@ -185,7 +224,7 @@ func (s *SavedLogs) write(ctx context.Context, prefix string, q exchange.LogQuer
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			incomplete = fmt.Errorf("read the saved log %s: %w", f.Name(), err)
 		} else if len(content) > 0 {
-			text.Write(bytes.TrimSuffix(content, []byte("\n")))
+			text.Write(bytes.TrimSuffix(bytes.TrimPrefix(content, []byte(trimmed)), []byte("\n")))
 			text.WriteByte('\n')
 			incomplete = cmp.Or(incomplete, droppedLines(content, q))
 		}
@@ -195,10 +234,11 @@ func (s *SavedLogs) write(ctx context.Context, prefix string, q exchange.LogQuer
 
 // droppedLines returns an error if a saved log has reached its limits, and starts later than q.
 func droppedLines(content []byte, q exchange.LogQuery) error {
-	// Docker splits longer lines.
+	// Logs from before the mark have no longer lines.
 	const longestLine = 17 << 10
+	content, marked := bytes.CutPrefix(content, []byte(trimmed))
 	lines := bytes.Count(content, []byte("\n"))
-	isFull := lines >= maxSavedLines || len(content) > maxSavedBytes-longestLine
+	isFull := marked || lines >= maxSavedLines || len(content) > maxSavedBytes-longestLine
 	stamp, _, _ := bytes.Cut(content, []byte(" "))
 	first, err := time.Parse(time.RFC3339Nano, string(stamp))
 	if !isFull || err != nil || first.Before(q.Since) || (q.Tail > 0 && q.Tail <= lines) {
@@ -230,10 +270,14 @@ func (e *logEnd) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// trimmed starts a log that has lost its first lines. Every other log starts with a timestamp.
+const trimmed = "\n"
+
 // trim drops lines from the start until at most maxSavedBytes remain.
 func (e *logEnd) trim() {
 	if excess := len(e.text) - maxSavedBytes; excess > 0 {
-		_, e.text, _ = bytes.Cut(e.text[excess:], []byte("\n"))
+		_, rest, _ := bytes.Cut(e.text[excess:], []byte("\n"))
+		e.text = append([]byte(trimmed), rest...)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -69,7 +70,8 @@ func TestSavedLogsStayWithinTheirLimits(t *testing.T) {
 		}
 	}
 	for prefix, want := range map[string]int{"": 64, "web-0.": 0, "web-6.": 1, "web-60.": 10, "web-60.failed@79": 1} {
-		if files, err := logs.list(prefix); err != nil || len(files) != want {
+		files, err := logs.list(prefix)
+		if files = slices.DeleteFunc(files, isGap); err != nil || len(files) != want {
 			t.Errorf("%d files start with %q, want %d: %v", len(files), prefix, want, err)
 		}
 	}
@@ -110,6 +112,29 @@ func TestSavedLogReportsDroppedLines(t *testing.T) {
 		err := errors.Join(logs.SaveStopped(t.Context(), "web-1", "last"), logs.write(t.Context(), "", c.query, &out))
 		if strings.Contains(fmt.Sprint(err), "before 2026-03-01T11:00:00Z were dropped") != c.dropped || !strings.HasSuffix(out.String(), "last\n") {
 			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestSmallLogsAreLimitedBySize(t *testing.T) {
+	const room = maxSavedBytes / blockSize
+	logs := savedIn(t.TempDir(), "")
+	for n := 1; n <= room+2; n++ {
+		if err := logs.SaveStopped(t.Context(), "job-1", fmt.Sprint(n)); err != nil {
+			t.Fatal(err)
+		}
+		if n != 15 && n != room+2 {
+			continue
+		}
+		var out strings.Builder
+		err := logs.write(t.Context(), "", exchange.LogQuery{Stopped: "job-1", Since: time.Unix(0, 0)}, &out)
+		if got := strings.Count(out.String(), "\n"); got != min(n, room) || (err != nil) != (n > room) {
+			t.Errorf("after %d runs: %d logs, %v", n, got, err)
+		}
+	}
+	for _, since := range []time.Time{{}, time.Now()} {
+		if err := logs.write(t.Context(), "", exchange.LogQuery{Stopped: "job-1", Since: since}, io.Discard); err != nil {
+			t.Errorf("since %s: %v", since, err)
 		}
 	}
 }
