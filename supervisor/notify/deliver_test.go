@@ -182,3 +182,19 @@ func TestLateSymptomNamesItsCause(t *testing.T) {
 		t.Errorf("got %q, want %q", m.text(1000), want)
 	}
 }
+
+func TestTheWorstEventIsTheTitle(t *testing.T) {
+	event := func(kind state.EventKind, severity state.Severity, summary string) state.Event {
+		return state.Event{At: epoch, Kind: kind, Severity: severity, Alert: &state.Alert{Key: "k", Subject: summary, Summary: summary, Severity: severity}}
+	}
+	events := []state.Event{
+		event(state.EventProblemCleared, state.SeverityError, "over"),
+		event(state.EventProblemRaised, state.SeverityWarning, "bad"),
+		event(state.EventProblemRaised, state.SeverityError, "worse"),
+	}
+	for n, want := range map[int]string{2: "c1: bad (+1)", 3: "c1: worse (+2)"} {
+		if got := newMessage(state.Cluster{ID: "c1"}, "a", "ops", epoch, events[:n]).title(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -74,9 +74,21 @@ func (m message) isSymptom(e state.Event) bool {
 	return slices.ContainsFunc(m.events, func(cause state.Event) bool { return explains(cause, e) })
 }
 
-// main returns the first event that is not a symptom of another.
+// main returns the first of the worst events, or its cause if the message has that.
 func (m message) main() state.Event {
-	return m.events[slices.IndexFunc(m.events, func(e state.Event) bool { return !m.isSymptom(e) })]
+	worst := slices.MaxFunc(m.events, func(a, b state.Event) int { return cmp.Compare(urgency(a), urgency(b)) })
+	if at := slices.IndexFunc(m.events, func(cause state.Event) bool { return explains(cause, worst) }); at >= 0 {
+		return m.events[at]
+	}
+	return worst
+}
+
+// urgency orders events by severity. A problem that has cleared comes last.
+func urgency(e state.Event) int {
+	if e.Kind == state.EventProblemCleared {
+		return -1
+	}
+	return max(0, slices.Index([]state.Severity{state.SeverityInfo, state.SeverityWarning, state.SeverityError}, e.Severity))
 }
 
 // lines returns one entry per event, including its hint and its runbook. Symptoms follow
