@@ -75,7 +75,7 @@ func obstacle(c state.Cluster, h state.Host, s state.Service, f Foreign) string 
 	case f.Busy != "":
 		return "it is " + f.Busy
 	case f.AutoRemove:
-		return "it was started with --rm, so the engine removes it when it exits"
+		return "it was started with docker run --rm, so the engine removes it when it exits"
 	case home != "" && home != h.Name:
 		return "the data of " + s.Name + " is on " + home
 	case doesNotMeet:

@@ -92,7 +92,7 @@ func TestAdoptionObstacles(t *testing.T) {
 		{"it belongs to supervisord's cluster other", func(_ *state.Service, f *Foreign) { f.Cluster = "other" }},
 		{"it is not running", func(_ *state.Service, f *Foreign) { f.Running = false }},
 		{"it is paused", func(_ *state.Service, f *Foreign) { f.Busy = "paused" }},
-		{"it was started with --rm, so the engine removes it when it exits", func(_ *state.Service, f *Foreign) { f.AutoRemove = true }},
+		{"it was started with docker run --rm, so the engine removes it when it exits", func(_ *state.Service, f *Foreign) { f.AutoRemove = true }},
 		{"its host does not meet node.hostname == b", func(s *state.Service, _ *Foreign) {
 			s.Placement.Constraints = []state.Constraint{{Value: "b"}}
 		}},

@@ -210,7 +210,7 @@ func (s *server) tokenRequired() error {
 		return &Error{
 			Status:  http.StatusForbidden,
 			Message: "this request requires the unix socket, a token or signing in",
-			Hint:    "use the command line as root on the host, sign in with supervisord ui, or run supervisord api-token create",
+			Hint:    "use the command line as root on the host, sign in with supervisord ui, or run supervisord api-token create NAME --role ROLE",
 		}
 	}
 	return &Error{

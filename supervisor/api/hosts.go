@@ -217,7 +217,7 @@ func (v view) checkQuorumWithout(name string) error {
 	return &Error{
 		Status:  http.StatusConflict,
 		Message: fmt.Sprintf("without %s, the cluster would have no quorum, because these voters are lost: %s", name, strings.Join(lost, ", ")),
-		Hint:    "first bring them back, or remove them with supervisord hosts remove",
+		Hint:    "first bring them back, or remove them with supervisord hosts remove HOST",
 	}
 }
 

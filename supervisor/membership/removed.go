@@ -59,7 +59,7 @@ func (m *Member) watchRemoval(ctx context.Context) error {
 			m.Log.DebugContext(ctx, "cannot check whether this host is still a member", "err", err)
 		}
 		if removed && !m.removed.Swap(true) {
-			m.Log.ErrorContext(ctx, "this host was removed from the cluster; to join again, stop the daemon, move its state directory away and run supervisord join")
+			m.Log.ErrorContext(ctx, "this host was removed from the cluster; to join again, stop the daemon, move its state directory away and run supervisord join ADDRESS --token TOKEN")
 		}
 	}
 }

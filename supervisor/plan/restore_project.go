@@ -61,7 +61,7 @@ func crossProjectHost(c state.Cluster, o TaskOrder, into string) (host string, e
 		return "", &Refusal{
 			Reason:  RefusalInvalid,
 			Message: "a point in time cannot be restored into another project, because it includes the server's passwords",
-			Hint:    "take a dump with supervisord backup now, and restore that",
+			Hint:    "take a dump with supervisord backup now SERVICE, and restore that",
 		}
 	}
 	if o.Kind != state.TaskRestore || o.From != "" {

@@ -138,7 +138,7 @@ func namedBackups(c state.Cluster, target state.Release, ids []string) (data []s
 		_, isPoint := state.ParsePoint(id)
 		switch b, known := c.FindBackup(id); {
 		case isPoint:
-			return nil, unavailable("a rollback cannot restore a point in time; use supervisord backup restore --at")
+			return nil, unavailable("a rollback cannot restore a point in time; use supervisord backup restore SERVICE --at TIME")
 		case !known || !c.Owns(b.Service):
 			return nil, &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("backup %q not found", id), Hint: "run supervisord backup list"}
 		case target.Spec.BackupOf(b.Service) == nil:

@@ -36,7 +36,7 @@ func publicInstances(v View) []Problem {
 		p.Hint = "upgrade these hosts, so that their instances accept only the cluster's hosts"
 	case v.Cluster.Hosts.Len() > 1:
 		p.Summary = "requests to the instances on " + strings.Join(public, ", ") + " cross a public network in plain text"
-		p.Hint = "move each host to a private network with supervisord init --advertise, or build one with supervisord setup --wireguard"
+		p.Hint = "move each host to a private network with supervisord init --advertise ADDRESS, or build one with supervisord setup --wireguard"
 	default:
 		return nil
 	}

@@ -203,7 +203,7 @@ func (v View) removed() (Problem, bool) {
 			return Problem{
 				Key: HostRemoved, Severity: state.SeverityError, Subject: about.Host.Subject(v.Host), Since: c.Since,
 				Summary: c.Detail + "; the other hosts no longer accept it, and its containers and nginx are not updated",
-				Hint:    "send no traffic here; to join again, stop the daemon, remove its containers, move its state directory away and run supervisord join",
+				Hint:    "send no traffic here; to join again, stop the daemon, remove its containers, move its state directory away and run supervisord join ADDRESS --token TOKEN",
 			}, true
 		}
 	}

@@ -78,7 +78,7 @@ func overloadLimit(v View, name string) (limit, hint string) {
 	case working < scale.Desired:
 		return fmt.Sprintf("only %d of %s are ready", working, instances(scale.Desired)), "wait for the other instances"
 	case scale.Hold != nil:
-		return fmt.Sprintf("an operator holds it at %d", scale.Desired), "raise the count with supervisord scale"
+		return fmt.Sprintf("an operator holds it at %d", scale.Desired), "raise the count with supervisord scale " + name + " N"
 	case s.Stateful || s.Global:
 		return "it cannot scale out", "give each instance more CPU or workers"
 	case s.Autoscale == nil:

@@ -262,7 +262,7 @@ func checkCapacity(short map[string]string) error {
 		all = append(all, name+": "+short[name])
 	}
 	return &exchange.Error{Status: http.StatusConflict, Message: "there is no capacity for the first new instance of " + strings.Join(all, "; "),
-		Hint: "add capacity, lower the count with supervisord scale, or accept downtime with deploy.update_config.order: stop-first"}
+		Hint: "add capacity, lower the count with supervisord scale SERVICE N, or accept downtime with deploy.update_config.order: stop-first"}
 }
 
 // confirmed returns an error if a deploy lacks a confirmation that it needs.

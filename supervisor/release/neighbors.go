@@ -72,7 +72,7 @@ func (r *Releases) checkServiceCount(c state.Cluster, spec state.Spec) error {
 		return nil
 	}
 	return fmt.Errorf("all %s together would have %d services, and the limit is %d; "+
-		"remove a project with supervisord projects remove", kind, total, limit)
+		"remove a project with supervisord projects remove NAME", kind, total, limit)
 }
 
 // checkDevices rejects a volume that has its own name, but another project's directory or network share.

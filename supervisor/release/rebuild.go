@@ -26,7 +26,7 @@ func checkRebuild(c state.Cluster, d exchange.Deploy) error {
 	if err := c.CanRebuild(); err != nil {
 		return &exchange.Error{
 			Status: http.StatusConflict, Message: err.Error(),
-			Hint: "to replace the data of a service, run supervisord backup list " + d.Restore.Location + ", and then supervisord backup restore",
+			Hint: "to replace the data of a service, run supervisord backup list " + d.Restore.Location + ", and then supervisord backup restore ID",
 		}
 	}
 	return nil
@@ -75,7 +75,7 @@ func rebuildWarnings(spec state.Spec, d exchange.Deploy) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("%s of %s is in no backup, so it is not restored", place, name))
 		}
 	}
-	const advice = "is not restored; if it was lost too, use supervisord backup restore"
+	const advice = "is not restored; if it was lost too, use supervisord backup restore ID"
 	for _, name := range spec.BackedUp() {
 		shared := sharedStorage(spec, name)
 		for _, m := range shared {

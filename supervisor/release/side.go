@@ -68,7 +68,7 @@ func (r *Releases) checkTarget(d exchange.Deploy) error {
 	case d.Canary != 0:
 		return errors.New("only the main project supports canaries")
 	case d.Restore != nil:
-		return errors.New("only the main project supports a rebuild; deploy, and then run supervisord backup restore")
+		return errors.New("only the main project supports a rebuild; deploy, and then run supervisord backup restore ID")
 	}
 	return state.CheckProjectName(r.target.Project)
 }

@@ -43,7 +43,7 @@ func (c Cluster) splitError(stays, moves GroupMember) error {
 	}
 	remedy := fmt.Sprintf("first run supervisord data move %s --to %s", moves.Service, stays.Host)
 	if !c.Spec.Services[stays.Service].HasHome() {
-		remedy += fmt.Sprintf(", or give up the data of %s with supervisord volumes forget", stays.Service)
+		remedy += fmt.Sprintf(", or give up the data of %s with supervisord volumes forget VOLUME", stays.Service)
 	}
 	return fmt.Errorf("%s and %s would share storage, but their data is on %s and %s; %s",
 		stays.Service, moves.Service, stays.Host, moves.Host, remedy)

@@ -406,7 +406,7 @@ func (cmd RemoveHost) apply(ch *change) error {
 	case len(data) > 0 && !cmd.AbandonData && h.IsLost():
 		return refuse("host %s holds the data of %s; recover it first (%s), or give it up with --abandon-data", h.Name, strings.Join(data, ", "), ch.RecoverCommand(h.Name))
 	case len(data) > 0 && !cmd.AbandonData:
-		return refuse("host %s holds the data of %s; move it first (supervisord data move), or give it up with --abandon-data", h.Name, strings.Join(data, ", "))
+		return refuse("host %s holds the data of %s; move it first (supervisord data move SERVICE --to HOST), or give it up with --abandon-data", h.Name, strings.Join(data, ", "))
 	case ch.promotedFrom(h.Name) != "" && !cmd.AbandonData:
 		return refuse("host %s holds the data of %s until its standby is promoted; wait for that, or give it up with --abandon-data", h.Name, ch.promotedFrom(h.Name))
 	case len(here) > 0 && !h.IsLost() && !cmd.Force:

@@ -121,7 +121,7 @@ func (cmd RestartService) apply(ch *change) error {
 	case scale.Stopped():
 		return refuse("%s is stopped; start it instead", cmd.Service)
 	case s.Once():
-		return refuse("%s is a job; use supervisord run-job to run it again", cmd.Service)
+		return refuse("%s is a job; use supervisord run-job %[1]s to run it again", cmd.Service)
 	case scale.Restarting():
 		return refuse("%s is already being restarted by %s", cmd.Service, scale.Restart.By)
 	case ch.Rollout.Paused && ch.Rollout.Of(cmd.Service):

@@ -80,7 +80,7 @@ func TestWhatCannotBeStoppedOrRestarted(t *testing.T) {
 	}{
 		{"an unknown service", nil, state.StopService{Service: "nope"}, `service "nope" not found`},
 		{"one that runs", nil, state.StartService{Service: "web"}, "web is not stopped"},
-		{"a job", nil, state.RestartService{Service: "job"}, "run-job to run it again"},
+		{"a job", nil, state.RestartService{Service: "job"}, "run-job job to run it again"},
 		{"while it is rolled out", nil, state.RestartService{Service: "web"}, "revision 1 is being rolled out"},
 		{"while its rollout is paused", []state.Command{state.PauseRollout{Revision: 1, Why: "x"}}, state.RestartService{Service: "web"}, "revision 1 is paused"},
 		{"twice", []state.Command{state.FinishRollout{Revision: 1}, state.RestartService{Service: "web", By: "anna"}}, state.RestartService{Service: "web"}, "already being restarted by anna"},

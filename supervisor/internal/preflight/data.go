@@ -99,7 +99,7 @@ func (a Abandoned) Remedy() string {
 	case a.Rival != "":
 		return fmt.Sprintf(`choose the host of %s with deploy.placement.constraints: ["node.hostname == %s"]`, a.Service, a.Host)
 	case isSame(a.Data, a.Instead):
-		return fmt.Sprintf("let %s run on %s, and move it later with supervisord data move", a.Service, a.Host)
+		return fmt.Sprintf("let %s run on %s, and move it later with supervisord data move %[1]s --to HOST", a.Service, a.Host)
 	case a.Data.Type == "bind":
 		return fmt.Sprintf("write %q in the volumes of %s", a.Data.Source+":"+a.Data.Target, a.Service)
 	}

@@ -117,7 +117,7 @@ func (u uploader) upload(ctx context.Context, name string, checkPlatform bool) e
 	}
 	if checkPlatform && image.Platform != u.platform {
 		return cli.Refused(fmt.Sprintf("the image is for %s, but the host is %s", image.Platform, u.platform),
-			"build it with --platform "+u.platform)
+			"build it with docker build --platform "+u.platform)
 	}
 	if check, err = u.client.CheckImage(ctx, api.ImageQuery{Image: name, Layers: image.Layers}); err != nil || check.Present {
 		return err

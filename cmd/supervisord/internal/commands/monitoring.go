@@ -109,7 +109,7 @@ can reach (run --listen).`,
 				}
 				if s.credentials == "" && !onLoopback(status.URL) {
 					s.credentials = defaultCredentials
-					fmt.Fprintf(e.Err, "Save a token with the read role as %s; see supervisord api-token create.\n", s.credentials)
+					fmt.Fprintf(e.Err, "Save a token with the read role as %s; see supervisord api-token create --help.\n", s.credentials)
 				}
 				_, err = io.WriteString(e.Out, s.of(status).config(status.Hosts))
 				return err

@@ -30,7 +30,7 @@ func Stop(e cli.Env) *cobra.Command {
 		Short: "Stop a service until it is started again",
 		Long: `stop takes all instances of a service out of nginx, waits for in-flight
 requests, and stops the instances. The site then returns 503. The service stays
-stopped across deploys and reboots until you run "supervisord start". Its data
+stopped across deploys and reboots until you run "supervisord start SERVICE". Its data
 and instance count are preserved.`,
 		Example: "  supervisord stop backend worker",
 	})

@@ -38,7 +38,7 @@ prints the last entry of the Raft log. Choose the host with the highest term
 and, among those, the highest entry.
 
 All other hosts then count as lost, even if they survived. They must never
-return with their old state: remove them with "supervisord hosts remove", delete
+return with their old state: remove them with "supervisord hosts remove HOST", delete
 their state directory, and join them again. If a survivor has data, first read
 "Most hosts are lost" in docs/disaster-recovery.md.`,
 		Example: `  supervisord recover   # on each surviving host, to compare their Raft logs`,

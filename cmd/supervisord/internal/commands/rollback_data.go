@@ -169,7 +169,7 @@ func restoreAll(ctx context.Context, client *api.Client, e cli.Env, data []api.B
 			end, err = w.Result(ctx, client, begun)
 		}
 		if err != nil {
-			return fmt.Errorf("restore %s: %w; the code is rolled back, so finish with supervisord backup restore for %s", b.ID, err, backupIDs(data[i:]))
+			return fmt.Errorf("restore %s: %w; the code is rolled back, so finish with supervisord backup restore ID for %s", b.ID, err, backupIDs(data[i:]))
 		}
 		restored = append(restored, end.Restored...)
 	}

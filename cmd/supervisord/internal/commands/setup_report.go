@@ -57,7 +57,7 @@ func setupReportOf(plan *setup.Plan, context string) setupReport {
 	}
 	if names := plan.Outdated(); len(names) > 0 {
 		r.Warnings = append(r.Warnings, "another version remains on "+strings.Join(names, ", ")+
-			"; list permanent hosts too, and replace pool hosts with supervisord hosts drain")
+			"; list permanent hosts too, and replace pool hosts with supervisord hosts drain HOST")
 	}
 	return r
 }

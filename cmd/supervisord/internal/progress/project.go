@@ -91,7 +91,7 @@ func (w *Watch) awaitRemoval(ctx context.Context, client *api.Client, p api.Proj
 		working := func(h api.Host) bool { return h.State != api.HostLost && slices.Contains(p.WaitingFor, h.Name) }
 		if len(p.WaitingFor) > 0 && !slices.ContainsFunc(status.Hosts, working) {
 			return p, fmt.Errorf("%s is removed from all hosts except those that are down: %s. "+
-				"The removal finishes when they return, or after supervisord hosts remove", p.Name, strings.Join(p.WaitingFor, ", "))
+				"The removal finishes when they return, or after supervisord hosts remove HOST", p.Name, strings.Join(p.WaitingFor, ", "))
 		}
 	}
 	return p, nil

@@ -128,7 +128,7 @@ func (w *Watch) AwaitPreview(ctx context.Context, client *api.Client) error {
 			switch {
 			case !s.Preview, s.Job != nil && s.Job.Again:
 			case s.State == api.ServiceAsleep && s.Sleep != nil && s.Sleep.Failed:
-				restart := suggest.Command{Project: client.Project(), Args: "restart"}
+				restart := suggest.Command{Project: client.Project(), Args: "restart " + s.Name}
 				return fmt.Errorf("%s fell asleep after a failed start; to try again, run %s", s.Name, restart)
 			case s.State == api.ServiceDown, s.State == api.ServiceFailed:
 				status := suggest.Command{Project: client.Project(), Args: "status"}
