@@ -20,8 +20,8 @@ func TestRebuildLeavesNoBackedUpDataOutSilently(t *testing.T) {
 		warningSuffix string
 	}{
 		"named volume":     {service: state.Service{Stateful: true, Backup: dumps}, mounts: volume("/var/lib/postgresql/data")},
-		"anonymous volume": {service: state.Service{Backup: dumps}, rejected: true, warningSuffix: "backup restore"},
-		"shared storage":   {service: state.Service{Backup: files, SharedMounts: []string{"data"}}, mounts: volume("/uploads"), warningSuffix: "backup restore"},
+		"anonymous volume": {service: state.Service{Backup: dumps}, rejected: true, warningSuffix: "backup restore ID"},
+		"shared storage":   {service: state.Service{Backup: files, SharedMounts: []string{"data"}}, mounts: volume("/uploads"), warningSuffix: "backup restore ID"},
 		"no backup":        {service: state.Service{Stateful: true}, mounts: volume("/uploads"), warningSuffix: "is not restored"},
 	} {
 		tc.service.Name, tc.service.Container.Mounts = "s", tc.mounts

@@ -54,7 +54,7 @@ func run(what string, args []string) error {
 	case "print":
 		return lines(args[0])
 	case "echo":
-		_, err := fmt.Println(strings.Join(args, "\n"))
+		_, err := fmt.Println(strings.TrimSpace(strings.Join(args, "\n")))
 		return err
 	case "cat":
 		if _, err := io.Copy(os.Stdout, os.Stdin); err != nil {
