@@ -63,7 +63,10 @@ type Config struct {
 	// Domains is the directory with the certificates of customers' domains; see Ingress.Domains.
 	// If it or Instances is "", nginx serves no such domain.
 	Domains string
-	Sites   []Site
+	// FileServer is the Unix socket of the server for Site.Directories. If it is "", nginx serves only the
+	// files that it can read itself.
+	FileServer string
+	Sites      []Site
 }
 
 // Site is the public-facing configuration of one service.
@@ -95,6 +98,13 @@ type Site struct {
 	// Hidden lists paths that get 404 like Domains.Path, because servers of another
 	// definition list the customers' domains there.
 	Hidden []string
+	// Plain lists lowercase hostnames of a site with TLS that serve HTTP instead of redirecting it.
+	Plain []string
+	// Release identifies what the servers run, with digits and "-". The cache serves a response only while
+	// Release is the same. It is ReleaseChanging while the servers may run different releases.
+	Release string
+	// Directories maps the Path of an entry of Ingress.Files to its directory, if Config.FileServer can serve that.
+	Directories map[string]Directory
 }
 
 // Server is one backend of a site.

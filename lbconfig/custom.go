@@ -134,7 +134,7 @@ type ownView struct {
 func viewOfOwn(s Site, id string, c Config) ownView {
 	texts := cmp.Or(c.Texts, defaultTexts)
 	own := s.Ingress.Own
-	v := ownView{Files: viewsOfFiles(own.Files), CustomHeaders: own.Directives.requestHeaders()}
+	v := ownView{Files: viewsOfFiles(s, c), CustomHeaders: own.Directives.requestHeaders()}
 	if name := c.directivesOf(s).name(directivesExt); name != "" {
 		v.Directives = path.Join(texts, name)
 		if own.Directives.LogsItself() {

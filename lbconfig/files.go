@@ -11,7 +11,7 @@ import (
 type Files struct {
 	// Path is a prefix that ends with "/". "/" covers the entire site.
 	Path string `json:"path"`
-	// Dir is an absolute path that nginx can read on every host.
+	// Dir is an absolute path. nginx must be able to read it, unless Site.Directories lists the entry.
 	Dir string `json:"dir"`
 	// ImageDir is an absolute path in the service's image. Each host then sets Dir to its copy of that directory.
 	// While Dir is empty, the entry has no effect.
@@ -22,6 +22,31 @@ type Files struct {
 	// Fallback is the file served for missing paths, such as "index.html" for a
 	// single-page application. If it is empty, they get 404.
 	Fallback string `json:"fallback,omitempty"`
+}
+
+// Directory describes the Dir of an entry of Files that Config.FileServer can serve. That server gets the requests
+// whenever nginx cannot enter the directory.
+type Directory struct {
+	// Base is Dir, or a parent in which containers write. nginx follows no symbolic link below it.
+	Base string
+	// Remote is set if the files are on another host. This host's directory is ignored then.
+	Remote bool
+	// Private is set if nginx is not expected to have access, as in Docker's directory.
+	Private bool
+}
+
+// The headers that name the entry of Files in a request to Config.FileServer.
+const (
+	FilesServiceHeader = "X-Supervisord-Service"
+	FilesPathHeader    = "X-Supervisord-Path"
+)
+
+func (s Site) validateDirectories(p *problems) {
+	for n, f := range s.Ingress.Files {
+		if d, listed := s.Directories[f.Path]; listed && !isDirectory(d.Base) {
+			p.add(index("files", n)+".dir", notPath, d.Base)
+		}
+	}
 }
 
 // Rooted reports whether files serve every request that no other path matches.
@@ -72,17 +97,31 @@ func (v ownView) Rooted() bool {
 // filesView is the template view of Files.
 type filesView struct {
 	Files
+	Directory
 	Modifier string
 	N        int // index within the site
+	// Server is the socket of the file server, or "" if nginx alone serves the entry.
+	Server string
 }
 
-func viewsOfFiles(all []Files) []filesView {
+// Untried returns the condition that no instance has been tried for a request.
+func (v siteView) Untried() string {
+	if v.CGI != nil && slices.ContainsFunc(v.Files, func(f filesView) bool { return f.Server != "" }) {
+		return `$upstream_addr ~ "^(?:unix:[^:]+(?:: )?)?$"`
+	}
+	return `$upstream_addr = ""`
+}
+
+func viewsOfFiles(s Site, c Config) []filesView {
 	var views []filesView
-	for n, f := range slices.SortedFunc(slices.Values(all), func(a, b Files) int { return cmp.Compare(a.Path, b.Path) }) {
+	for n, f := range slices.SortedFunc(slices.Values(s.Ingress.Files), func(a, b Files) int { return cmp.Compare(a.Path, b.Path) }) {
 		if f.Dir == "" {
 			continue
 		}
-		v := filesView{Files: f, N: n, Modifier: "^~ "}
+		v := filesView{Files: f, Directory: Directory{Base: f.Dir}, N: n, Modifier: "^~ "}
+		if d, listed := s.Directories[f.Path]; listed && c.FileServer != "" {
+			v.Directory, v.Server = d, c.FileServer
+		}
 		if f.Path == "/" {
 			v.Modifier = ""
 		}

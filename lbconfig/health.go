@@ -31,8 +31,16 @@ func ParseStatus(text string) (ranges []StatusRange, ok bool) {
 	return ranges, true
 }
 
-// HealthHost returns the Host header for health checks, or "" if the site has
-// no exact hostname.
+// CheckHost returns the Host header for the health checks of a service, or "" if no name is known. An internal
+// site without an exact hostname gets the service's name, as its callers send it.
+func (i Ingress) CheckHost(service string) string {
+	if i.Internal == nil {
+		return i.HealthHost()
+	}
+	return cmp.Or(i.HealthHost(), service)
+}
+
+// HealthHost returns Health.Host or the site's first exact hostname, or "" if there is neither.
 func (i Ingress) HealthHost() string {
 	if i.Health.Host != "" {
 		return i.Health.Host

@@ -38,6 +38,7 @@ func Instances(c Config) []byte {
 		listNear(site, list)
 		// The entries below also have the form of sites.
 		listAvoidance(site, unobserved[site.Service], list)
+		listRelease(site, list)
 		for _, p := range pinsOf(site) {
 			list(fmt.Sprintf("_p%s.%s", p.Token, site.Service), []Server{p.Server})
 		}

@@ -26,6 +26,8 @@ type Supplement struct {
 	// Inherited holds the main file's directives that determine whether a request can be held: auth_request,
 	// mirror and the buffering of request bodies. It also holds limit_req and limit_conn.
 	Inherited string
+	// Types lists the extensions of UsualTypes that have no type in the main file, separated by spaces.
+	Types string
 }
 
 // Hashes selects hash tables of nginx. With their default size, names may have about 46 characters.

@@ -179,6 +179,7 @@ func commonViewOf(c Config, l listeners) commonView {
 		listeners: l, Generation: c.Generation, Status: c.Status,
 		Instances: c.Instances, KeepIdle: c.KeepIdle, Challenge: c.Challenge, Fallback: c.Fallback,
 		Supplement: c.Supplement, Wake: c.Wake, Reserved: reservedNames(c), Domains: c.Domains, Unfit: c.Unfit,
+		Types: c.Supplement.missingTypes(),
 	}
 }
 
@@ -189,6 +190,13 @@ func (v siteView) secured(s Site, c Config) siteView {
 		return v
 	}
 	v.Redirect = redirectPort(c.ListenTLS)
+	for _, name := range v.Names {
+		if slices.Contains(s.Plain, name) {
+			v.Plain = append(v.Plain, name)
+		} else {
+			v.Redirected = append(v.Redirected, name)
+		}
+	}
 	if h := s.Ingress.HSTS; h != nil {
 		v.HSTS = h.header()
 	}
@@ -223,6 +231,12 @@ func (v siteView) Offloaded() siteView {
 	for n := range v.Below {
 		v.Below[n].HSTS = v.HSTS
 	}
+	return v
+}
+
+// Unsecured returns the view for the hostnames of a site with TLS that still serve HTTP.
+func (v siteView) Unsecured() siteView {
+	v.HSTS = ""
 	return v
 }
 

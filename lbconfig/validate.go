@@ -87,6 +87,9 @@ func (c Config) Validate() error {
 	if c.Domains != "" && !isPath(c.Domains) {
 		p.add("domains", notPath, c.Domains)
 	}
+	if c.FileServer != "" && !isPath(c.FileServer) {
+		p.add("file_server", notPath, c.FileServer)
+	}
 	c.Supplement.validate(&p)
 	c.validateTLS(&p)
 	c.validateWake(&p)
@@ -128,6 +131,10 @@ func (c Config) Validate() error {
 		validateServers(site, "reserve", site.Reserve, &p)
 		validateServers(site, "unreachable", site.Unreachable, &p)
 		site.validateCertificates(&p)
+		site.validateDirectories(&p)
+		if !releaseForm.MatchString(site.Release) {
+			p.add("release", `%q is not a release: expected digits and "-"`, site.Release)
+		}
 		for i, hidden := range site.Hidden {
 			validateDomainsPath(index("hidden", i), hidden, &p)
 		}

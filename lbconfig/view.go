@@ -59,6 +59,7 @@ type commonView struct {
 	Wake       string
 	Domains    string
 	Supplement Supplement
+	Types      []mediaType
 	// Reserved holds the wildcards that the default servers have.
 	Reserved []string
 	Unfit    bool
@@ -108,6 +109,10 @@ type siteView struct {
 	Redirect  string
 	HSTS      string
 	Challenge string
+	// Redirected and Plain divide the Names of a site with TLS by what their HTTP requests get.
+	Redirected, Plain []string
+	// Release is Site.Release.
+	Release string
 	// Fallback is the same certificate as in the common file.
 	Fallback Certificate
 	Access   accessView
@@ -204,6 +209,7 @@ func viewOf(site Site, l listeners, c Config) siteView {
 		SingleUse:          c.DefaultKeepalive && ingress.Protocol == ProtocolFastCGI,
 		Buffer:             ingress.BufferResponses,
 		Closed:             site.Closed,
+		Release:            site.Release,
 	}
 	v.ownView = viewOfOwn(site, v.ID, c)
 	v.Calls = viewOfCalls(site, l, c)

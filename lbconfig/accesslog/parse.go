@@ -88,8 +88,8 @@ func Parse(line []byte) iter.Seq[Attempt] {
 			at, address = next(address)
 			code, status = next(status)
 			seconds, took = next(took)
-			if len(at) == 0 {
-				continue // the site was asleep
+			if len(at) == 0 || bytes.HasPrefix(at, []byte("unix:")) {
+				continue // the site was asleep, or this is the daemon's file server
 			}
 			a, ok := attempt(at, code, seconds)
 			a.Client = client

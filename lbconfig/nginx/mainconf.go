@@ -90,6 +90,7 @@ func (m mainConf) include() *regexp.Regexp {
 func (m mainConf) supplement(accessLog, cacheDir string) (s lbconfig.Supplement, why string) {
 	var ours, others, off, cache bool
 	s.Hashes = lbconfig.Hashes{ServerNames: true, Variables: true, Maps: true}
+	s.Types = m.missingTypes()
 	for words := range inHTTP(m.file, m.root) {
 		switch {
 		case words[0] == "access_log" && len(words) > 1:

@@ -134,7 +134,7 @@ func (r *round) differs() bool {
 
 // run applies the wanted configuration.
 func (r *round) run(ctx context.Context) (lbconfig.Outcome, error) {
-	if err := errors.Join(r.store.writeTexts(r.cfg), r.store.restrict(), r.shareUsers()); err != nil {
+	if err := errors.Join(r.store.writeTexts(r.cfg), r.store.restrict(), r.shareUsers(), r.shareFileServer()); err != nil {
 		return r.unchanged(), err
 	}
 	pushed, err := r.push(ctx)

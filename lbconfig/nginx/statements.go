@@ -73,8 +73,9 @@ func (w walker) walk(file string, blocks []string, depth int) bool {
 // It returns false if iteration should stop.
 func (w walker) directive(words statement, blocks []string, depth int) bool {
 	here := slices.Equal(blocks, w.path)
+	leadsHere := len(blocks) < len(w.path) && slices.Equal(blocks, w.path[:len(blocks)])
 	isInclude := len(words) == 2 && words[0] == "include"
-	if isInclude && (here || len(blocks) == 0) {
+	if isInclude && (here || leadsHere) {
 		for _, included := range matches(w.root, words[1]) {
 			if !w.walk(included, blocks, depth-1) {
 				return false

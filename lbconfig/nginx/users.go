@@ -2,6 +2,7 @@ package nginx
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -35,11 +36,10 @@ func (m mainConf) workerGroupNames() []string {
 	return []string{"nobody", "nogroup"}
 }
 
-// findWorkerGroup looks up the workers' group if a site has an htpasswd file, and rejects those sites
-// if it fails.
+// findWorkerGroup looks up the workers' group if a site has an htpasswd file or uses the file server. If that
+// fails, it rejects the sites that cannot work without the group.
 func (r *round) findWorkerGroup(ctx context.Context) {
-	sites := slices.DeleteFunc(slices.Clone(r.cfg.Sites), func(s lbconfig.Site) bool { return s.Ingress.Users.Text == "" })
-	if len(sites) == 0 {
+	if !slices.ContainsFunc(r.cfg.Sites, func(s lbconfig.Site) bool { return s.Ingress.Users.Text != "" || len(s.Directories) > 0 }) {
 		return
 	}
 	names := r.main.workerGroupNames()
@@ -52,8 +52,16 @@ func (r *round) findWorkerGroup(ctx context.Context) {
 		return
 	}
 	r.workers = workerGroup{}
-	for _, s := range sites {
-		r.reject(s.Service, fmt.Sprintf("basic_auth: cannot find the group of nginx's workers: %v; use an absolute path", err))
+	for _, s := range r.cfg.Sites {
+		if s.Ingress.Users.Text != "" {
+			r.reject(s.Service, fmt.Sprintf("basic_auth: cannot find the group of nginx's workers: %v; use an absolute path", err))
+		}
+		for path, d := range s.Directories {
+			if d.Remote || d.Private {
+				r.reject(s.Service, fmt.Sprintf("files: %s: cannot find the group of nginx's workers: %v", path, err))
+				break
+			}
+		}
 	}
 }
 
@@ -114,6 +122,18 @@ func (r *round) shareUsers() error {
 		if err != nil {
 			return fmt.Errorf("letting nginx's workers read %s: %w", text.File, err)
 		}
+	}
+	return nil
+}
+
+// shareFileServer lets the workers, and no other user, enter the directory of the file server's socket.
+func (r *round) shareFileServer() error {
+	if r.cfg.FileServer == "" || r.workers.names == nil {
+		return nil
+	}
+	dir := filepath.Dir(r.cfg.FileServer)
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chown(dir, -1, r.workers.id), os.Chmod(dir, 0o710)); err != nil {
+		return fmt.Errorf("letting nginx's workers reach the file server: %w", err)
 	}
 	return nil
 }

@@ -152,6 +152,16 @@ function M.responded()
     end
 end
 
+-- earlier returns nginx's lists of the addresses and statuses of the current request's attempts. It omits
+-- the daemon's file server, which a request may have passed on its way to the application.
+function M.earlier()
+    local addresses, statuses = ngx.var.upstream_addr or "", ngx.var.upstream_status or ""
+    if addresses:sub(1, 5) ~= "unix:" then
+        return addresses, statuses
+    end
+    return addresses:match(" : (.*)") or "", statuses:match(" : (.*)") or ""
+end
+
 -- retried ends the current request's earlier attempt, if there is one.
 function M.retried()
     local attempt = current()

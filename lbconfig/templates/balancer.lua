@@ -106,6 +106,13 @@ local function parse(text)
             whole.pinned[token], whole.tokens[s.address] = whole.by_address[s.address] or s, token
         end
     end
+    -- The site "_cache.RELEASE.NAME" names the release that NAME runs.
+    for name in pairs(all) do
+        local release, service = name:match("^_cache%.([^.]+)%.(.+)$")
+        if service and all[service] then
+            all[service].release = release
+        end
+    end
     return all
 end
 
@@ -471,8 +478,8 @@ end
 -- It also returns the last address.
 local function history()
     local tried, last = {}, nil
-    local statuses = (ngx.var.upstream_status or ""):gmatch("[%d-]+")
-    local addresses = ngx.var.upstream_addr or ""
+    local addresses, codes = attempts.earlier()
+    local statuses = codes:gmatch("[%d-]+")
     -- A request that was held starts with an attempt that has no address.
     for _ in addresses:match("^[ :]*"):gmatch(":") do
         statuses()
@@ -674,6 +681,12 @@ end
 function M.activity()
     find("") -- reads the latest list
     return sleep.report(sites)
+end
+
+-- release returns the release that a service runs, for the keys of its cached responses.
+function M.release(name)
+    local site = find(name)
+    return site and site.release or "changing"
 end
 
 -- conditions responds with the avoided instances and the queue of each observed site, as JSON.

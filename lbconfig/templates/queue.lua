@@ -105,7 +105,7 @@ local function is_exempt(site)
     local var = ngx.var
     local stream = var.supervisord_upgrade ~= "" or (var.http_accept or ""):find("text/event-stream", 1, true)
     local upload = (tonumber(var.request_length) or 0) >= UPLOAD
-    local repeated = (var.upstream_status or ""):find("%d")
+    local repeated = select(2, attempts.earlier()):find("%d")
     return stream or upload or repeated or ngx.is_subrequest or site.callers[var.remote_addr]
 end
 
