@@ -21,7 +21,7 @@ const DefaultTimeout = 5 * time.Second
 func CheckOf(s state.Service, address, ip string) (probe.Check, bool) {
 	switch {
 	case s.Ingress != nil && address != "":
-		return ingressCheck(*s.Ingress, address, ip), true
+		return ingressCheck(s, address, ip), true
 	case s.Database != nil && ip != "":
 		return probe.Check{
 			Kind:    probe.Kind(s.Database.Engine),
@@ -32,7 +32,8 @@ func CheckOf(s state.Service, address, ip string) (probe.Check, bool) {
 	return probe.Check{}, false
 }
 
-func ingressCheck(in lbconfig.Ingress, address, ip string) probe.Check {
+func ingressCheck(s state.Service, address, ip string) probe.Check {
+	in := *s.Ingress
 	h := in.Health
 	if h.Port != 0 && h.Port != in.Port && ip != "" {
 		// Only the ingress port is published.
@@ -42,7 +43,7 @@ func ingressCheck(in lbconfig.Ingress, address, ip string) probe.Check {
 	return probe.Check{
 		Kind: probe.Kind(in.HealthType()), Address: address, Timeout: cmp.Or(h.Timeout, DefaultTimeout),
 		Path: h.Path, Service: h.Service, Script: scriptOf(in),
-		Request: probe.Request{Method: h.Method, Host: in.HealthHost(), Headers: headersOf(in)},
+		Request: probe.Request{Method: h.Method, Host: in.CheckHost(s.LocalName()), Headers: headersOf(in)},
 		Pass: probe.Pass{Body: h.Body, Status: func(status int) bool {
 			return slices.ContainsFunc(ranges, func(r lbconfig.StatusRange) bool { return r.From <= status && status <= r.To })
 		}},

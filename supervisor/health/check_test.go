@@ -58,3 +58,17 @@ func TestCheckOfTLSSiteLooksLikeHTTPS(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckOfInternalSiteNamesTheService(t *testing.T) {
+	for want, in := range map[string]lbconfig.Ingress{
+		"api":       {Internal: &lbconfig.Internal{}},
+		"shop.test": {Internal: &lbconfig.Internal{}, Hosts: []string{"shop.test"}},
+		"localhost": {Internal: &lbconfig.Internal{}, Health: lbconfig.Health{Host: "localhost"}},
+		"":          {Hosts: []string{"_"}},
+	} {
+		check, _ := CheckOf(state.Service{Name: "staging.api", Project: "staging", Ingress: &in}, "10.0.0.1:4001", "")
+		if check.Request.Host != want {
+			t.Errorf("the Host is %q, want %q", check.Request.Host, want)
+		}
+	}
+}

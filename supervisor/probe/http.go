@@ -81,10 +81,14 @@ func checkResponse(ctx context.Context, doing string, res *http.Response, c Chec
 	if !pass(res.StatusCode) {
 		// Ignore read errors. The status is already bad.
 		body, _ := io.ReadAll(io.LimitReader(res.Body, maxQuote))
-		if len(body) == 0 {
-			return badResponse("%s: %s", doing, excerpt.Line(res.Status))
+		status := excerpt.Line(res.Status)
+		if mayRejectHost(res.StatusCode) {
+			status += fmt.Sprintf(" for Host %q (x-ingress.health.host sets it)", cmp.Or(c.Request.Host, c.Address))
 		}
-		return badResponse("%s: %s: %s", doing, excerpt.Line(res.Status), quote.Output(string(body)))
+		if len(body) == 0 {
+			return badResponse("%s: %s", doing, status)
+		}
+		return badResponse("%s: %s: %s", doing, status, quote.Output(string(body)))
 	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxBody))
 	if err != nil {
@@ -94,6 +98,12 @@ func checkResponse(ctx context.Context, doing string, res *http.Response, c Chec
 		return badResponse("%s: %s: the body does not contain %q: %s", doing, excerpt.Line(res.Status), c.Pass.Body, quote.Output(string(body)))
 	}
 	return nil
+}
+
+// mayRejectHost reports whether frameworks use a status for a Host that they do not allow: Django uses 400, Rails
+// and Vite use 403, and Apache uses 421.
+func mayRejectHost(status int) bool {
+	return status == http.StatusBadRequest || status == http.StatusForbidden || status == http.StatusMisdirectedRequest
 }
 
 // kindOf distinguishes a failed connection from a bad response.

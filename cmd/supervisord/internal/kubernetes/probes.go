@@ -69,7 +69,7 @@ func (s *service) portCheck() check {
 		k.action = obj("grpc", obj("port", port, "service", s.text("x-ingress", h.Service)))
 	case kind == lbconfig.HealthHTTP && (port != in.Port || speaksHTTP(in)):
 		var headers []Object
-		if host := in.HealthHost(); host != "" {
+		if host := in.CheckHost(s.name); host != "" {
 			headers = append(headers, obj("name", "Host", "value", s.text("x-ingress", host)))
 		}
 		for _, name := range slices.Sorted(maps.Keys(h.Headers)) {
