@@ -30,6 +30,9 @@ type PrivateNginx struct {
 	// MimeTypes is the path of nginx's mime.types file. It defaults to
 	// Debian's.
 	MimeTypes string
+	// User is the account of the workers if this process is root. It must be able to enter Dir. The default
+	// is root, because temporary directories are closed to other users.
+	User string
 
 	process *os.Process
 	done    chan struct{}
@@ -107,8 +110,7 @@ func (n *PrivateNginx) prepare() error {
 	o := lbconfig.DefaultBase()
 	o.User = ""
 	if os.Geteuid() == 0 {
-		// Dir may be inaccessible to other users, as temporary directories are.
-		o.User = "root"
+		o.User = cmp.Or(n.User, "root")
 	}
 	o.WorkerProcesses = "1"
 	o.PIDFile, o.ErrorLog, o.AccessLog = n.PIDFile(), n.ErrorLog(), n.AccessLog()

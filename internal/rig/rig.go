@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -76,7 +77,7 @@ func New(ctx context.Context, binary string, log io.Writer) (r *Rig, err error) 
 			return r, err
 		}
 	}
-	ng := &demo.PrivateNginx{Dir: filepath.Join(dir, "nginx")}
+	ng := &demo.PrivateNginx{Dir: filepath.Join(dir, "nginx"), User: workerUser()}
 	if err := os.Mkdir(ng.Dir, 0o755); err != nil {
 		return r, err
 	}
@@ -86,6 +87,16 @@ func New(ctx context.Context, binary string, log io.Writer) (r *Rig, err error) 
 	r.nginx = ng
 	r.Client, err = api.NewClient(api.Target{Socket: r.Socket()})
 	return r, err
+}
+
+// workerUser returns the account that nginx's workers have on a real host, or "" if this host has no such account.
+func workerUser() string {
+	for _, name := range []string{"www-data", "nginx"} {
+		if _, err := user.Lookup(name); err == nil {
+			return name
+		}
+	}
+	return ""
 }
 
 // Socket returns the path of the daemon's Unix socket.
