@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -39,10 +40,24 @@ func Sites(c state.Cluster, listen []string, status string, now time.Time) (cfg 
 		cfg.Sites = append(cfg.Sites, lbconfig.Site{
 			Service: name, Ingress: *s.Ingress, Servers: servers, Closed: s.Ingress.Maintenance.On || scale.Stopped(),
 			Project: s.Project, Sleep: sleep, Hidden: otherListPaths(lists[s.Project], s.Ingress),
-			Reserve: append(reserveOf(c, s), cutOff...),
+			Reserve: append(reserveOf(c, s), cutOff...), Release: cachedRelease(c, s),
 		})
 	}
 	return cfg, next
+}
+
+// cachedRelease returns lbconfig.Site.Release. Every service of the project counts, because a site may pass
+// its requests on to another.
+func cachedRelease(c state.Cluster, s state.Service) string {
+	if len(s.Ingress.Static) == 0 {
+		return ""
+	}
+	if c = c.In(s.Project); len(c.Rollout.Services) > 0 || c.Canary.Active() {
+		return lbconfig.ReleaseChanging
+	}
+	// The cache outlives a project or cluster, whose successor has the same revisions.
+	r, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
+	return fmt.Sprintf("%d-%d", c.Spec.Revision, r.At.Unix())
 }
 
 // listPaths returns the sorted values of x-ingress.domains.path in a project's services and in the definitions of

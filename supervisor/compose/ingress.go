@@ -324,6 +324,7 @@ func (o ownFiles) directories(at *[]lbconfig.Files) shape {
 			return
 		}
 		var f lbconfig.Files
+		var subpath string
 		rules{closed: true, known: map[string]shape{
 			"path":     into(&f.Path, readText),
 			"dir":      into(&f.Dir, o.directory),
@@ -331,7 +332,11 @@ func (o ownFiles) directories(at *[]lbconfig.Files) shape {
 			"fallback": into(&f.Fallback, readText),
 
 			"image_dir": into(&f.ImageDir, readImageDir),
+			"subpath":   into(&subpath, readSubpath),
 		}}.check(r, p, v)
+		if f.Dir != "" {
+			f.Dir = path.Join(f.Dir, subpath)
+		}
 		if v.kind == mapKind {
 			checkFilesEntry(r, p, v)
 		}
@@ -352,7 +357,17 @@ func checkFilesEntry(r *report, p place, v *value) {
 		r.path(p.child("dir"), "missing", want)
 	case dir != nil && inImage != nil:
 		r.at(p.child("image_dir"), inImage, "cannot be combined with dir", want)
+	case inImage != nil && v.get("subpath") != nil:
+		r.at(p.child("subpath"), v.get("subpath"), "cannot be combined with image_dir", "the complete path in image_dir")
 	}
+}
+
+func readSubpath(r *report, p place, v *value) string {
+	subpath := readText(r, p, v)
+	if !r.isBad(p) && !filepath.IsLocal(subpath) {
+		r.at(p, v, quote(subpath)+" is not a path inside dir", "a relative path, such as app/public")
+	}
+	return subpath
 }
 
 func readImageDir(r *report, p place, v *value) string {
@@ -378,9 +393,6 @@ func (o ownFiles) directory(r *report, p place, v *value) string {
 		return filepath.Clean(volume.DriverOpts["device"])
 	case (volume.Driver != "" && volume.Driver != "local") || len(volume.DriverOpts) > 0:
 		r.at(p, v, "volume "+quote(v.text)+" is mounted only while a container uses it", "the directory that it is mounted from")
-	default:
-		r.warn(p, "nginx cannot access the engine's directory: run setfacl -m u:www-data:x /var/lib/docker on every host, "+
-			"or use image_dir if the files are in the image")
 	}
 	return engineVolumes + volume.Name + "/_data"
 }

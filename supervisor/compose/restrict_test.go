@@ -21,7 +21,7 @@ func deniedKeys() (all []string) {
 		"configs.NAME":  "driver_opts name x-local",
 		"services.NAME": `annotations cap_add cgroup cgroup_parent cpu_shares cpuset device_cgroup_rules devices dns gpus
 			ipc mac_address mem_swappiness oom_kill_disable oom_score_adj pid ports privileged runtime storage_opt sysctls
-			userns_mode uts x-backup deploy.resources.reservations.devices x-ingress.files.dir x-ingress.nginx
+			userns_mode uts x-backup deploy.resources.reservations.devices x-ingress.files.dir x-ingress.files.subpath x-ingress.nginx
 			post_start.privileged pre_stop.privileged`,
 		"services.NAME.volumes":       "x-local bind.propagation bind.recursive volume.labels volume.subpath",
 		"services.NAME.networks.NAME": "driver_opts interface_name ipv4_address ipv6_address link_local_ips mac_address",

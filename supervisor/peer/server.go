@@ -38,6 +38,9 @@ const (
 	pathCandidates = "/rpc/v1/candidates"
 )
 
+// PathFiles is the prefix of the requests for a site's files that only the called host has.
+const PathFiles = "/rpc/v1/files"
+
 // maxBody limits the size of a request. The largest is a report with ten
 // thousand samples.
 const maxBody = 16 << 20
@@ -126,6 +129,9 @@ func Handler(s Services, caller func(*http.Request) string, log *slog.Logger) ht
 		}
 		return s.Data.Send(r.Context(), caller(r), o, to)
 	})
+	if s.Files != nil {
+		mux.Handle("GET "+PathFiles+"/", s.Files)
+	}
 	mux.HandleFunc("POST "+pathSession, serveSession(s.Logs, log))
 	mux.HandleFunc("GET "+pathPing, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	return mux

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"io"
+	"net/http"
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
@@ -44,6 +45,8 @@ type Services struct {
 	// Lender and Checksummer may be nil.
 	Lender      Lender
 	Checksummer Checksummer
+	// Files serves the files of sites below PathFiles. It may be nil.
+	Files http.Handler
 }
 
 // Log is the Raft log.

@@ -86,7 +86,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.erasedBySleep(spec), rebuildWarnings(spec, d), differences,
 		state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec), scheduleZones(spec, time.Now()),
-		r.hiddenFiles(ctx, c, spec), undoneDeploys(c, spec, d))
+		undoneDeploys(c, spec, d))
 	return spec, warnings, err
 }
 

@@ -101,6 +101,11 @@ func (cmd Fail) format() int {
 }
 
 func (cmd ConfirmRoutes) format() int {
+	for _, status := range cmd.Files {
+		if status.Link != (ImageLink{}) {
+			return stateformat.ExactDeploys
+		}
+	}
 	if len(cmd.Files) > 0 {
 		return stateformat.ImageFiles
 	}

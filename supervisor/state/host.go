@@ -86,6 +86,17 @@ type FilesStatus struct {
 	// Error is the reason why the host lacks the copy. Invalid is set if the image is at fault, not the host.
 	Error   string `json:"error,omitempty"`
 	Invalid bool   `json:"invalid,omitempty"`
+	// Link is a symbolic link in the directory whose files nginx does not serve. It requires stateformat.ExactDeploys.
+	Link ImageLink `json:"link,omitzero"`
+}
+
+// ImageLink is a symbolic link in an image.
+type ImageLink struct {
+	// Name is relative to the copied directory. Target is absolute, and passes through no other link.
+	Name   string `json:"name"`
+	Target string `json:"target"`
+	// Dangling is set if the image lacks Target.
+	Dangling bool `json:"dangling,omitempty"`
 }
 
 // IsLost reports whether the leader has declared the host lost.

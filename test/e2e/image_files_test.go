@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"crypto/rand"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,11 +15,9 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// bundledImage returns an image that serves one build of testdata/spa from /srv/dist. /srv/current links there.
-func bundledImage(t *testing.T, name string) string {
+// bundle writes one build of testdata/spa to dist/assets, and returns its page.
+func bundle(t *testing.T, name, dist string) string {
 	t.Helper()
-	dir := t.TempDir()
-	dist := filepath.Join(dir, "srv", "dist")
 	out, err := exec.CommandContext(t.Context(), testenv.Tool(t, "esbuild"), "testdata/spa/main.js", "--bundle", "--splitting", "--format=esm",
 		"--minify", "--entry-names=[name]-[hash]", `--define:BUILD="`+name+`"`, "--outdir="+filepath.Join(dist, "assets")).CombinedOutput()
 	if err != nil {
@@ -30,7 +27,15 @@ func bundledImage(t *testing.T, name string) string {
 	if err != nil || len(scripts) != 1 {
 		t.Fatalf("the bundle has the entries %v, %v", scripts, err)
 	}
-	page := `<!doctype html><link rel="icon" href="data:,"><main></main><script type="module" src="/assets/` + filepath.Base(scripts[0]) + `"></script>`
+	return `<!doctype html><link rel="icon" href="data:,"><main></main><script type="module" src="/assets/` + filepath.Base(scripts[0]) + `"></script>`
+}
+
+// bundledImage returns an image that serves one build of testdata/spa from /srv/dist. /srv/current links there.
+func bundledImage(t *testing.T, name string) string {
+	t.Helper()
+	dir := t.TempDir()
+	dist := filepath.Join(dir, "srv", "dist")
+	page := bundle(t, name, dist)
 	recipe := "FROM " + buildApp(t) + "\nCOPY srv /srv\nENV APPLICATION=/srv/dist\n"
 	for file, text := range map[string]string{filepath.Join(dist, "index.html"): page, filepath.Join(dir, "Dockerfile"): recipe} {
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
@@ -110,25 +115,5 @@ func TestBundledApplicationKeepsItsFiles(t *testing.T) {
 			visitor.Go(home)
 			visitor.Shows("main", "first view of b")
 		})
-	}
-}
-
-// A volume keeps the files of the image that first filled it.
-func TestVolumeThatHidesNewFilesIsReportedAndReplaced(t *testing.T) {
-	testenv.Full(t)
-	t.Parallel()
-	first, second := bundledImage(t, "a"), bundledImage(t, "b")
-	file := func(image, keys string) string {
-		return "services:\n  web:\n    image: " + image + "\n    deploy: {update_config: {monitor: 10ms}}\n    " + keys + "\n"
-	}
-	const volume = "volumes: [\"static:/srv/dist:ro\"]\n    x-ingress: {hosts: [_], port: 4000, files: [{path: /, dir: static}]}\nvolumes: {static: {}}"
-	s := startStorageSite(t, func(project string) string { return "name: " + project + "\n" + file(first, volume) })
-	name := "name: " + s.project() + "\n"
-	s.deploys(name+file(second, volume), 0, "the new image changes files in /srv/dist, but the volume")
-	s.deploys(name+file(second, "x-ingress: {hosts: [_], port: 4000, files: [{path: /, image_dir: /srv/dist}]}"), 0, "is healthy")
-	status, page, err := s.getPath("/")
-	_, script, _ := strings.Cut(strings.TrimSuffix(page, `"></script>`), `src="`)
-	if _, text, failed := s.getPath(script); status != http.StatusOK || !strings.Contains(text, " in b") {
-		t.Errorf("the page has the status %d (%v), and its script is %q (%v)", status, err, text, failed)
 	}
 }

@@ -48,6 +48,8 @@ func (s *session) run(ctx context.Context) (r Result, err error) {
 		r.Notes, err = s.swap()
 	case OpDiscard:
 		r.Swaps, err = s.eachSwap(s.discard)
+	case OpRefresh:
+		r.Notes, err = s.refresh()
 	case OpGuard:
 		err = s.guard(ctx)
 	default:

@@ -64,6 +64,9 @@ const (
 	OpConfirm Op = "confirm"
 	// OpDiscard deletes the staged data of Swaps that is not in place.
 	OpDiscard Op = "discard"
+	// OpRefresh reads a RefreshPlan in JSON and then a tar archive of an image's directory, and copies the planned
+	// files into the only root. Stage names its working directory. Result.Notes lists files that it left alone.
+	OpRefresh Op = "refresh"
 	// OpGuard unpauses Guard.Containers once its input closes or Guard.Limit has passed.
 	OpGuard Op = "guard"
 )

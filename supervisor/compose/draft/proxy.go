@@ -338,12 +338,8 @@ func (c *conversion) hostFiles(p ownProxy, files []proxyconf.Files) ([]proxyconf
 		dir := path.Join(m.Source, strings.TrimPrefix(f.Dir, m.Target))
 		if m.Type == "volume" {
 			dir = c.volumeKey(m)
-			c.actionf("nginx serves %s from the volume %s: first run setfacl -m u:www-data:x /var/lib/docker", f.Path, dir)
-		} else {
-			c.notef("nginx serves %s from %s, which the user www-data must be able to read", f.Path, dir)
-			if rel, err := filepath.Rel(c.src.Options.Dir, dir); err == nil && filepath.IsLocal(rel) && !bytes.Contains(c.src.Text, []byte(m.Source)) {
-				dir = "./" + rel
-			}
+		} else if rel, err := filepath.Rel(c.src.Options.Dir, dir); err == nil && filepath.IsLocal(rel) && !bytes.Contains(c.src.Text, []byte(m.Source)) {
+			dir = "./" + rel
 		}
 		out = append(out, proxyconf.Files{Path: strings.TrimSuffix(f.Path, "/") + "/", Dir: dir})
 	}

@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 	"github.com/supervisord/supervisord/supervisor/agent"
 	"github.com/supervisord/supervisord/supervisor/balance"
@@ -20,8 +19,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/health"
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/filestore"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
@@ -81,6 +78,7 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 	}
 	s.guardPorts(ctx, &parts, own)
 	s.node = node.Assemble(parts)
+	s.files = s.newFileServer()
 	s.assembleSandbox()
 	if s.wire != nil {
 		s.member = membership.NewMember(membership.Options{
@@ -135,9 +133,7 @@ func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *dir
 			Keys: s.keys, NginxDir: o.Nginx.Dir, ListenTLS: o.Nginx.ListenTLS,
 			Challenges: s.listeners.Challenge, Pages: s.publicPage(),
 		},
-		ImageFiles: &copier.Options{
-			Disk: filestore.Store{Root: filepath.Join(o.Nginx.Dir, "files"), Measure: diskspace.Measure}, Read: s.engine.ReadImageDirectory,
-		},
+		ImageFiles: s.copierOptions(),
 		Tasks: &tasks.Options{
 			Containers: databaseContainers{s.engine}, Data: s.data, Getenv: o.Getenv,
 			Notes: filepath.Join(o.StateDir, "tasks"), Cache: filepath.Join(o.StateDir, "cache"),

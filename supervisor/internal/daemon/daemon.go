@@ -19,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/images"
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/tags"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/hostfiles/fileserver"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/portguard"
 	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
@@ -61,6 +62,7 @@ type Daemon struct {
 	node      *node.Node
 	health    *health.Reporter
 	balance   *balance.Nginx
+	files     *fileserver.Server
 	history   *history.Recorder
 	disks     *filling.Watcher
 	system    *hostos.Machine

@@ -40,6 +40,7 @@ func (s *Daemon) addServingLoops(edits chan specsync.Edit) {
 	}
 	l.API = func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) }
 	l.Watchdog = func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.Alive) }
+	l.ImageFiles = s.withFileServer(l.ImageFiles)
 	l.Announce = s.announce
 	l.Health = s.health.Run
 	l.History = s.history.Run
@@ -84,6 +85,7 @@ func (s *Daemon) serveHosts(ctx context.Context) error {
 	services := s.node.Services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
 	services.History = s.history
 	services.Project = hostProject{s.project.host, s.engine}
+	services.Files = s.files
 	services.Checks = s.checks
 	services.Registry = registry{s}
 	services.Migrations = s.sandbox

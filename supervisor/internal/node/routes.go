@@ -54,13 +54,16 @@ func (n newest) Current() (state.Cluster, <-chan struct{}) {
 	return c, changed
 }
 
+// RoutingState returns the state that nginx's routes follow.
+func (n *Node) RoutingState() follow.Cluster { return newest{n.Cluster} }
+
 // assembleImageFiles creates the component that copies the files which nginx serves from images.
 func (n *Node) assembleImageFiles(p Parts) {
 	if p.ImageFiles == nil {
 		return
 	}
 	o := *p.ImageFiles
-	o.Cluster, o.Now, o.Log = newest{n.Cluster}, n.Cluster.Now, p.Logger.With("part", "files")
+	o.Host, o.Cluster, o.Now, o.Log = p.Self.Name, newest{n.Cluster}, n.Cluster.Now, p.Logger.With("part", "files")
 	n.imageFiles = copier.New(o)
 	n.Loops.ImageFiles = func(ctx context.Context) error {
 		if err := n.Cluster.AwaitRoutable(ctx); err != nil {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Layout is what one host has of a site.
@@ -13,6 +15,8 @@ type Layout struct {
 	Copies map[string]time.Time `json:"copies"`
 	// Served lists the copies that nginx serves, by precedence. It is empty until the host has a front.
 	Served []string `json:"served"`
+	// Links maps the ID of a copy to the symbolic links that its directory has in the image.
+	Links map[string][]state.ImageLink `json:"-"`
 }
 
 // Has reports whether a copy is on the disk.
@@ -58,7 +62,7 @@ func (s Site) Arrange(was Layout, now time.Time) Layout {
 		// The pages of another release are better than none.
 		front = was.Front()
 	}
-	is := Layout{Copies: map[string]time.Time{}}
+	is := Layout{Copies: map[string]time.Time{}, Links: was.Links}
 	for id, ended := range was.Copies {
 		switch {
 		case id == front || slices.ContainsFunc(s.inUse(), func(k Copy) bool { return k.ID == id }):

@@ -1,6 +1,7 @@
 package imagefiles
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,15 +9,19 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// changed returns the copies of a definition that the last good revision does not have. Only those concern a
-// release or a canary. c is the view of the service's project.
-func changed(c state.Cluster, s state.Service) (copies []Copy) {
-	good := c.Spec
-	if c.Rollout.Revision != 0 {
-		r, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
-		good = r.Spec
+// lastGood returns a service's definition in the last good revision. c is the view of the service's project.
+func lastGood(c state.Cluster, service string) state.Service {
+	if c.Rollout.Revision == 0 {
+		return c.Spec.Services[service]
 	}
-	before := copiesOf(good.Services[s.Name])
+	r, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
+	return r.Spec.Services[service]
+}
+
+// changed returns the copies of a definition that the last good revision does not have. Only those concern a
+// release or a canary.
+func changed(c state.Cluster, s state.Service) []Copy {
+	before := copiesOf(lastGood(c, s.Name))
 	return slices.DeleteFunc(copiesOf(s), func(k Copy) bool { return slices.Contains(before, k) })
 }
 
@@ -54,9 +59,12 @@ func lacking(c state.Cluster, k Copy) string {
 	return ""
 }
 
-// AwaitsCopies returns why the instances of a new definition may not start yet, or "". A rollback does not wait,
-// because hosts retain its files. Neither does a first release, which has no clients to protect.
+// AwaitsCopies returns why the instances of a new definition may not start yet, or "". A rollback waits for no
+// copy, because hosts retain its files. Neither does a first release, which has no clients to protect.
 func AwaitsCopies(c state.Cluster, s state.Service) string {
+	if why := awaitsRefresh(c, s); why != "" {
+		return why
+	}
 	if ro := c.Rollout; ro.Back || (ro.Revision != 0 && ro.Good == 0) {
 		return ""
 	}
@@ -70,6 +78,9 @@ func AwaitsCopies(c state.Cluster, s state.Service) string {
 
 // AwaitsPages returns why clients do not get the pages of a service of the active revision on every host, or "".
 func AwaitsPages(c state.Cluster, s state.Service) string {
+	if why := awaitsRefresh(c, s); why != "" {
+		return why
+	}
 	copies := changed(c, s)
 	if c.Rollout.Back {
 		copies = copiesOf(s)
@@ -89,11 +100,31 @@ func AwaitsPages(c state.Cluster, s state.Service) string {
 
 // Invalid returns why the image of a new definition cannot supply its files, or "".
 func Invalid(c state.Cluster, s state.Service) string {
-	for _, k := range changed(c, s) {
+	spec := c.Spec
+	if c.Rollout.Revision == 0 && c.Canary.Of(s.Name) {
+		spec = c.Canary.Spec
+	}
+	isNew := s.Hash != lastGood(c, s.Name).Hash
+	for _, f := range Entries(s) {
+		k := copyOf(s.Name, s, f, time.Time{})
+		isNewCopy := slices.Contains(changed(c, s), k)
+		if !isNew && !isNewCopy {
+			continue
+		}
+		fault, unserved := "", unservedMount(spec, s, f)
 		for h := range c.Hosts.Values() {
-			if status := h.Files[k.ID]; status.Invalid {
-				return fmt.Sprintf("%s: x-ingress.files: image_dir %s: %s", s.Name, k.Dir, status.Error)
+			status := h.Files[k.ID]
+			if status.Invalid && isNewCopy {
+				fault = status.Error
 			}
+			unserved = cmp.Or(unserved, whyUnserved(spec, s, f, status.Link))
+		}
+		if c.InPreview(s.Name) {
+			// A preview drops the entries that would serve its mounts.
+			unserved = ""
+		}
+		if why := cmp.Or(fault, unserved); why != "" {
+			return fmt.Sprintf("%s: x-ingress.files: image_dir %s: %s", s.Name, k.Dir, why)
 		}
 	}
 	return ""

@@ -4,6 +4,8 @@
 // starts no instance before all hosts have its copy, and a copy stays in the union for a day after its last
 // use. So any host can serve the assets of any page, whichever host or instance served that page.
 //
+// It also decides which volumes get the files of a new image; see Refresh.
+//
 // Package copier acts on the decisions, and package filestore holds the files.
 package imagefiles
 

@@ -13,7 +13,9 @@ func serveApplication(dir string) error {
 		if info, err := os.Stat(name); err != nil || info.IsDir() {
 			name = path.Join(dir, "index.html")
 		}
-		w.Header().Set("Cache-Control", "no-store")
+		if os.Getenv("CACHEABLE") == "" {
+			w.Header().Set("Cache-Control", "no-store")
+		}
 		http.ServeFile(w, r, name)
 	}))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/internal/excerpt"
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
 )
@@ -38,13 +39,18 @@ type Disk interface {
 
 // Options holds a Copier's dependencies.
 type Options struct {
+	Host    string
 	Cluster follow.Cluster
 	Now     func() time.Time
 	Disk    Disk
 	// Read fetches an image if necessary, and calls read with a tar archive of a directory's content. The error
 	// wraps imagefiles.ErrNoDirectory if the image has no such directory.
 	Read func(ctx context.Context, image, dir string, read func(io.Reader) error) error
-	Log  *slog.Logger
+	// Refresh carries out a refresh, unless this host lacks the volume. nil disables refreshes.
+	Refresh func(context.Context, imagefiles.Refresh) error
+	// FileServer is lbconfig.Config.FileServer.
+	FileServer string
+	Log        *slog.Logger
 }
 
 // Copier copies directories out of images, and arranges them for nginx.
@@ -59,8 +65,10 @@ type Copier struct {
 	// The remaining fields belong to Run.
 	layouts  map[string]imagefiles.Layout
 	attempts map[string]*attempt
-	results  chan result
-	workers  sync.WaitGroup
+	// refreshed has the IDs of the refreshes that are done.
+	refreshed map[string]bool
+	results   chan result
+	workers   sync.WaitGroup
 }
 
 // attempt is the progress of a copy that is not on the disk.
@@ -72,10 +80,15 @@ type attempt struct {
 	retryAt  time.Time
 }
 
+// job is a copy or a refresh. site is "" for a refresh.
+type job struct {
+	id, site, image, dir string
+	do                   func(context.Context) error
+}
+
 type result struct {
-	site string
-	copy imagefiles.Copy
-	err  error
+	job
+	err error
 }
 
 // New returns a Copier. Call Run to start it.
@@ -83,6 +96,7 @@ func New(o Options) *Copier {
 	return &Copier{
 		Options: o, changed: make(chan struct{}, 1),
 		layouts: map[string]imagefiles.Layout{}, attempts: map[string]*attempt{}, results: make(chan result),
+		refreshed: map[string]bool{},
 	}
 }
 
@@ -97,7 +111,7 @@ func (k *Copier) Run(ctx context.Context) error {
 			k.removeOthers(ctx, sites)
 		}
 		var retry <-chan time.Time
-		if at := k.step(ctx, sites); !at.IsZero() {
+		if at := k.step(ctx, c, sites); !at.IsZero() {
 			retry = time.After(time.Until(at))
 		}
 		sweep = false
@@ -116,7 +130,7 @@ func (k *Copier) Run(ctx context.Context) error {
 }
 
 // step arranges every site and starts the missing copies. It returns the time of the next retry, or zero.
-func (k *Copier) step(ctx context.Context, sites []imagefiles.Site) (retryAt time.Time) {
+func (k *Copier) step(ctx context.Context, c state.Cluster, sites []imagefiles.Site) (retryAt time.Time) {
 	statuses := map[string]state.FilesStatus{}
 	wanted := map[string]bool{}
 	for _, site := range sites {
@@ -126,14 +140,18 @@ func (k *Copier) step(ctx context.Context, sites []imagefiles.Site) (retryAt tim
 		}
 		for _, missing := range site.Missing(layout) {
 			wanted[missing.ID] = true
-			k.start(ctx, site.Name, missing, layout.Front())
+			k.start(ctx, k.copyJob(site.Name, missing, layout.Front()))
 		}
 		for _, required := range site.Required {
 			if status, known := k.statusOf(required.ID, layout, err); known {
+				if links := layout.Links[required.ID]; len(links) > 0 && c.Supports(stateformat.ExactDeploys) {
+					status.Link = imagefiles.UnservedLink(c, required.ID, links)
+				}
 				statuses[required.ID] = status
 			}
 		}
 	}
+	k.refresh(ctx, c, wanted, statuses)
 	for id, a := range k.attempts {
 		switch {
 		case !wanted[id] && a.cancel != nil:
@@ -180,12 +198,34 @@ func (k *Copier) statusOf(id string, l imagefiles.Layout, failure error) (_ stat
 	return state.FilesStatus{Front: l.Front() == id}, l.Has(id)
 }
 
-// start starts a copy, unless it is in progress or has failed lately.
-func (k *Copier) start(ctx context.Context, site string, missing imagefiles.Copy, base string) {
-	a := k.attempts[missing.ID]
+func (k *Copier) copyJob(site string, missing imagefiles.Copy, base string) job {
+	return job{id: missing.ID, site: site, image: missing.Image, dir: missing.Dir, do: func(ctx context.Context) error {
+		return k.Read(ctx, missing.Image, missing.Dir, func(archive io.Reader) error { return k.Disk.Put(site, missing, base, archive) })
+	}}
+}
+
+// refresh starts the refreshes that are due, and adds them to wanted and statuses.
+func (k *Copier) refresh(ctx context.Context, c state.Cluster, wanted map[string]bool, statuses map[string]state.FilesStatus) {
+	for _, r := range imagefiles.Refreshes(c, k.Host) {
+		wanted[r.ID] = true
+		if k.Refresh == nil || k.refreshed[r.ID] {
+			statuses[r.ID] = state.FilesStatus{}
+			continue
+		}
+		k.start(ctx, job{id: r.ID, image: r.Image, dir: r.Dir, do: func(ctx context.Context) error { return k.Refresh(ctx, r) }})
+		if status, known := k.statusOf(r.ID, imagefiles.Layout{}, nil); known {
+			statuses[r.ID] = status
+		}
+	}
+	maps.DeleteFunc(k.refreshed, func(id string, _ bool) bool { return !wanted[id] })
+}
+
+// start starts a job, unless it is in progress or has failed lately.
+func (k *Copier) start(ctx context.Context, j job) {
+	a := k.attempts[j.id]
 	if a == nil {
 		a = &attempt{}
-		k.attempts[missing.ID] = a
+		k.attempts[j.id] = a
 	}
 	if a.cancel != nil || imagefiles.IsInvalid(a.err) || time.Now().Before(a.retryAt) {
 		return
@@ -194,11 +234,8 @@ func (k *Copier) start(ctx context.Context, site string, missing imagefiles.Copy
 	a.cancel = cancel
 	k.workers.Go(func() {
 		defer cancel()
-		err := k.Read(limited, missing.Image, missing.Dir, func(archive io.Reader) error {
-			return k.Disk.Put(site, missing, base, archive)
-		})
 		select {
-		case k.results <- result{site, missing, err}:
+		case k.results <- result{j, j.do(limited)}:
 		case <-ctx.Done():
 		}
 	})
@@ -206,12 +243,15 @@ func (k *Copier) start(ctx context.Context, site string, missing imagefiles.Copy
 
 func (k *Copier) finish(ctx context.Context, r result) {
 	delete(k.layouts, r.site)
+	if r.err == nil && r.site == "" {
+		k.refreshed[r.id] = true
+	}
 	if r.err == nil || errors.Is(r.err, context.Canceled) {
-		delete(k.attempts, r.copy.ID)
+		delete(k.attempts, r.id)
 		return
 	}
-	k.Log.WarnContext(ctx, "cannot copy a directory from an image", "image", r.copy.Image, "dir", r.copy.Dir, "err", r.err)
-	a := k.attempts[r.copy.ID]
+	k.Log.WarnContext(ctx, "cannot copy a directory from an image", "image", r.image, "dir", r.dir, "err", r.err)
+	a := k.attempts[r.id]
 	a.cancel, a.err = nil, r.err
 	a.failures++
 	a.retryAt = time.Now().Add(ctxtime.Backoff(a.failures, firstRetry, lastRetry))

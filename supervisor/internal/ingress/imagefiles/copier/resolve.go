@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/hostfiles"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -17,31 +18,34 @@ func (k *Copier) Resolve(c state.Cluster, cfg lbconfig.Config) (lbconfig.Config,
 	k.mu.Lock()
 	statuses := k.statuses
 	k.mu.Unlock()
-	cfg.Sites = slices.Clone(cfg.Sites)
-	for n, site := range cfg.Sites {
-		files := slices.Clone(site.Ingress.Files)
-		for at, f := range files {
-			if f.ImageDir == "" {
-				continue
-			}
-			if files[at].Dir = k.Disk.Dir(imagefiles.SiteName(site.Service, f.Path)); files[at].Dir == "" {
-				files[at].Dir = formerDir(c.For(site.Service), site.Service, f.Path)
-			}
+	cfg.Sites, cfg.FileServer = slices.Clone(cfg.Sites), k.FileServer
+	for n := range cfg.Sites {
+		if site := &cfg.Sites[n]; len(site.Ingress.Files) > 0 {
+			k.resolve(c.For(site.Service), site)
 		}
-		cfg.Sites[n].Ingress.Files = files
 	}
 	return cfg, statuses
 }
 
-// formerDir returns the host's directory that served a path before the release in progress, or "".
-func formerDir(c state.Cluster, service, path string) string {
-	good, _ := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
-	if in := good.Spec.Services[service].Ingress; in != nil {
-		for _, f := range in.Files {
-			if f.Path == path {
-				return f.Dir
+// resolve sets the directories of a site's files.
+func (k *Copier) resolve(c state.Cluster, site *lbconfig.Site) {
+	site.Ingress.Files = slices.Clone(site.Ingress.Files)
+	for n := range site.Ingress.Files {
+		f := &site.Ingress.Files[n]
+		if f.ImageDir != "" {
+			if f.Dir = k.Disk.Dir(imagefiles.SiteName(site.Service, f.Path)); f.Dir != "" {
+				continue
 			}
+			// A directory of the host may have served the path before the release in progress.
+			former, _ := hostfiles.Entry(c, site.Service, f.Path)
+			f.Dir = former.Dir
 		}
+		if f.Dir == "" || k.FileServer == "" {
+			continue
+		}
+		if site.Directories == nil {
+			site.Directories = map[string]lbconfig.Directory{}
+		}
+		site.Directories[f.Path] = hostfiles.Locate(c, f.Dir).Directory(k.Host)
 	}
-	return ""
 }

@@ -26,12 +26,15 @@ import (
 	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 const (
 	copyPrefix, viewPrefix = "copy-", "view-"
 	currentLink            = "current"
 	layoutFile             = "layout.json"
+	// linksFile lists the symbolic links of a copy's directory. It is in the copy, if there are any.
+	linksFile = ".links.json"
 	// unfinished holds the directories that are being written. No site has this name.
 	unfinished = ".unfinished"
 
@@ -76,7 +79,7 @@ func (s Store) Dir(site string) string {
 
 // Layout returns what is on the disk. If the record is damaged, all copies count as in use and none as served.
 func (s Store) Layout(site string) (imagefiles.Layout, error) {
-	l := imagefiles.Layout{Copies: map[string]time.Time{}}
+	l := imagefiles.Layout{Copies: map[string]time.Time{}, Links: map[string][]state.ImageLink{}}
 	names, err := list(filepath.Join(s.Root, site))
 	if err != nil {
 		return l, err
@@ -92,12 +95,26 @@ func (s Store) Layout(site string) (imagefiles.Layout, error) {
 	for _, name := range names {
 		if id, isCopy := strings.CutPrefix(name, copyPrefix); isCopy {
 			l.Copies[id] = recorded.Copies[id]
+			if l.Links[id], err = s.links(site, id); err != nil {
+				return l, err
+			}
 		}
 	}
 	if view := viewName(recorded.Served); s.currentView(site) == view && slices.Contains(names, view) {
 		l.Served = recorded.Served
 	}
 	return l, nil
+}
+
+func (s Store) links(site, id string) (links []state.ImageLink, err error) {
+	text, err := os.ReadFile(filepath.Join(s.copyDir(site, id), linksFile))
+	if err == nil {
+		err = json.Unmarshal(text, &links)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the links of a copy: %w", err)
+	}
+	return links, nil
 }
 
 // currentView returns the name of the view that nginx reads, or "".

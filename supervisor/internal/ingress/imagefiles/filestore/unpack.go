@@ -3,6 +3,7 @@ package filestore
 import (
 	"archive/tar"
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,12 +11,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // The limits of one copy.
@@ -37,6 +38,9 @@ func (s Store) Put(site string, k imagefiles.Copy, base string, archive io.Reade
 		}
 		if info, err := os.Stat(filepath.Join(dir, k.Fallback)); k.Fallback != "" && (err != nil || info.IsDir()) {
 			return imagefiles.InvalidError("the directory lacks the fallback " + k.Fallback)
+		}
+		if err := u.recordLinks(); err != nil {
+			return fmt.Errorf("record the links: %w", err)
 		}
 		return flush(dir)
 	})
@@ -62,6 +66,7 @@ type unpacker struct {
 
 	budget diskspace.Budget
 	files  int
+	links  []state.ImageLink
 }
 
 func (u *unpacker) unpack(archive *tar.Reader) error {
@@ -75,7 +80,14 @@ func (u *unpacker) unpack(archive *tar.Reader) error {
 			return fmt.Errorf("read the image: %w", err)
 		}
 		name := path.Clean(h.Name)
-		if !filepath.IsLocal(name) || (h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeLink) || isHidden(name) {
+		// Files that nginx would deny stay off the host.
+		if !filepath.IsLocal(name) || imagefiles.IsHidden(name) {
+			continue
+		}
+		if h.Typeflag == tar.TypeSymlink {
+			u.links = append(u.links, state.ImageLink{Name: name, Target: h.Linkname, Dangling: h.PAXRecords[imagefiles.DanglingRecord] != ""})
+		}
+		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeLink {
 			continue
 		}
 		if h.Size > maxBytes-size {
@@ -94,14 +106,15 @@ func (u *unpacker) unpack(archive *tar.Reader) error {
 	return imagefiles.InvalidError(fmt.Sprintf("the directory exceeds the limit of %d entries", maxEntries))
 }
 
-// isHidden reports whether nginx denies a name, such as .env. Those files stay off the host.
-func isHidden(name string) bool {
-	for part := range strings.SplitSeq(name, "/") {
-		if strings.HasPrefix(part, ".") && part != ".well-known" {
-			return true
-		}
+func (u *unpacker) recordLinks() error {
+	if len(u.links) == 0 {
+		return nil
 	}
-	return false
+	text, err := json.Marshal(u.links)
+	if err != nil {
+		return err
+	}
+	return u.write(filepath.Join(u.dir, linksFile), int64(len(text)), bytes.NewReader(text))
 }
 
 // addLink adds another name for a file, unless that file was skipped.

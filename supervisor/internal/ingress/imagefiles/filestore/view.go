@@ -48,7 +48,7 @@ func (s Store) unite(site string, served []string, to string) error {
 	for n, id := range served {
 		from := s.copyDir(site, id)
 		err := fs.WalkDir(os.DirFS(from), ".", func(name string, e fs.DirEntry, err error) error {
-			if err != nil || e.IsDir() || (n > 0 && isPage(name)) {
+			if err != nil || e.IsDir() || name == linksFile || (n > 0 && isPage(name)) {
 				return err
 			}
 			err = link(filepath.Join(from, name), filepath.Join(to, name))
