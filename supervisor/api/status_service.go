@@ -107,6 +107,7 @@ func (v view) summarize(out *Service, s state.Service) {
 		r := served.RatesOf(v.Cluster, v.local.Samples, s.Name)
 		out.Hostnames = in.Hosts
 		out.TLS = in.TLS == lbconfig.TLSAuto || in.TLS == lbconfig.TLSManual
+		out.MissingCertificates = v.missingCertificates(s)
 		if v.countsTraffic() {
 			out.Traffic = &Traffic{Requests: r.Requests, Errors: r.Errors, LatencyP95: r.P95}
 		}

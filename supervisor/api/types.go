@@ -231,6 +231,8 @@ type Service struct {
 	Hostnames []string `json:"hostnames,omitempty"`
 	TLS       bool     `json:"tls,omitzero"`
 	Traffic   *Traffic `json:"traffic,omitempty"`
+	// MissingCertificates lists the hostnames with TLS that have no valid certificate.
+	MissingCertificates []MissingCertificate `json:"missing_certificates,omitempty"`
 	// Schedule is omitted unless the service is a scheduled job. LastRun is omitted
 	// unless it is a job that has run.
 	Schedule *Schedule `json:"schedule,omitempty"`

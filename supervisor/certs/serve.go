@@ -63,6 +63,8 @@ func (k *Certifier) Certify(ctx context.Context, c state.Cluster, cfg lbconfig.C
 			})
 			if s.fingerprint != "" {
 				trusted = append(trusted, name)
+			} else if c.ServesPlain(secure[name]) {
+				cfg.Sites[n].Plain = append(cfg.Sites[n].Plain, name)
 			}
 		}
 		// Browsers remember the redirect, which must not lead from a working name to one without a certificate.

@@ -43,6 +43,10 @@ type Release struct {
 
 	// AcceptErrors keeps the responses that clients get from failing the release. It requires stateformat.Calls.
 	AcceptErrors bool `json:"accept_errors,omitempty"`
+
+	// PlainHosts lists the hostnames with TLS that served HTTP and had no certificate when the release started.
+	// It requires stateformat.ExactDeploys.
+	PlainHosts []string `json:"plain_hosts,omitempty"`
 }
 
 // ReleaseState is the status of a release.
@@ -201,6 +205,7 @@ func (ch *change) beginRelease(old Spec, r Release) {
 	r.At = ch.now
 	r.Spec = ch.Spec
 	r.State = ReleaseRolling
+	r.PlainHosts = ch.plainHosts(old, compare)
 	r.Change = difference(old, ch.Spec).String()
 	ch.Rollout = Rollout{Revision: r.Revision, Began: ch.now, Good: good, Ran: before.Ran}
 	if ch.Supports(stateformat.DataFacts) {
