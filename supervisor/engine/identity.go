@@ -90,6 +90,26 @@ func (e *Engine) checkDirectories(ctx context.Context, storage []state.Storage) 
 	return nil
 }
 
+// checkMounted returns an error if a container would get an empty directory in place of a file system that is not
+// mounted. It covers the storage that has no record: that of a first start, and that which all hosts share.
+func checkMounted(mounts []state.Mount) error {
+	fstab, err := os.ReadFile("/etc/fstab")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("check that the file systems are mounted: %w", err)
+	}
+	for _, m := range mounts {
+		if m.Type != string(mount.TypeBind) {
+			continue
+		}
+		if at, err := hostdir.Unmounted(string(fstab), m.Source); err != nil {
+			return fmt.Errorf("check %s: %w", m.Place(), err)
+		} else if at != "" {
+			return fmt.Errorf("%s is empty, because %s is not mounted; mount it, or remove it from /etc/fstab", m.Place(), at)
+		}
+	}
+	return nil
+}
+
 // rabbitNodes is the directory in which RabbitMQ has a subdirectory NODE@HOSTNAME for each name that it has had.
 const rabbitNodes = "/var/lib/rabbitmq/mnesia"
 

@@ -46,6 +46,9 @@ func (e *Engine) Launch(ctx context.Context, l agent.Launch) (agent.Container, e
 		err = e.checkDirectories(ctx, l.Storage)
 	}
 	if err == nil {
+		err = checkMounted(l.Spec.Mounts)
+	}
+	if err == nil {
 		l.Hostname, err = e.hostnameFor(ctx, l)
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package hostdir_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,6 +51,25 @@ func TestWasWritten(t *testing.T) {
 		must(t, os.Chtimes(file, now, now.Add(tc.modified)))
 		if got, err := hostdir.WasWritten(dir, now.Add(-2*time.Hour), now.Add(tc.started)); got != tc.want || err != nil {
 			t.Errorf("%s: got %t: %v", name, got, err)
+		}
+	}
+}
+
+func TestUnmounted(t *testing.T) {
+	point := filepath.Join(t.TempDir(), "shared files")
+	must(t, os.MkdirAll(filepath.Join(point, "old"), 0o700))
+	must(t, os.WriteFile(filepath.Join(point, "old", "a.jpg"), nil, 0o600))
+	entry := "nas:/srv " + strings.ReplaceAll(point, " ", `\040`) + "/ nfs nofail 0 0\n"
+	for name, tc := range map[string]struct{ fstab, dir, want string }{
+		"an empty directory below the mount point": {"/dev/vda / ext4 defaults\n" + entry, point + "/uploads", point},
+		"a directory with data":                    {entry, point + "/old", ""},
+		"a directory with a similar name":          {entry, point + "2", ""},
+		"a comment":                                {"#" + entry, point + "/uploads", ""},
+		"a file system that is mounted by hand":    {strings.Replace(entry, "nofail", "ro,noauto", 1), point + "/uploads", ""},
+		"a file system that is mounted":            {"proc /proc proc defaults\n", "/proc/uploads", ""},
+	} {
+		if got, err := hostdir.Unmounted(tc.fstab, tc.dir); got != tc.want || err != nil {
+			t.Errorf("%s: got %q, %v", name, got, err)
 		}
 	}
 }

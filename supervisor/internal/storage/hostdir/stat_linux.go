@@ -46,3 +46,11 @@ func WasWritten(dir string, created, started time.Time) (written bool, err error
 	})
 	return written, err
 }
+
+// isPlainDirectory reports whether a path is known to exist without being a mount point.
+func isPlainDirectory(path string) bool {
+	var s unix.Statx_t
+	// A network file system may not respond.
+	err := unix.Statx(unix.AT_FDCWD, path, unix.AT_NO_AUTOMOUNT|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &s)
+	return err == nil && s.Attributes_mask&unix.STATX_ATTR_MOUNT_ROOT != 0 && s.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0
+}
