@@ -45,7 +45,7 @@ const (
 func (f Fingerprint) HasContent() bool { return f != FingerprintMissing && f != FingerprintEmpty }
 
 // Provenance records where the value of a variable or file came from. A place is the ID of a
-// Checkout, "host", or empty if it is unknown.
+// Checkout, "host", "flag" for an image that was set apart from the file, or empty if it is unknown.
 type Provenance struct {
 	// ID is an HMAC of the value, or empty if the value was removed.
 	ID string `json:"id,omitempty"`

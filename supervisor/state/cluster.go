@@ -279,6 +279,8 @@ type Instance struct {
 	// SlowStart is the health check result of an instance that is still
 	// starting after its start timeout. It requires stateformat.Lifecycle.
 	SlowStart string `json:"slow_start,omitempty"`
+	// Misconfigured is as in ReportSlowStart.
+	Misconfigured bool `json:"misconfigured,omitempty"`
 	// Killed reports whether the instance was killed while stopping. It requires stateformat.Lifecycle.
 	Killed bool `json:"killed,omitempty"`
 	// Exited reports whether the instance is draining because it has exited cleanly. It requires stateformat.Work.

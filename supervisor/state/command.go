@@ -162,6 +162,8 @@ type Fail struct {
 	// in any other phase, because a report can arrive after a later attempt has succeeded.
 	// It requires stateformat.Migrations.
 	Phase Phase `json:"phase,omitempty"`
+	// Exited means that the container's process has exited. It requires stateformat.ExactDeploys.
+	Exited bool `json:"exited,omitempty"`
 }
 
 // Drain takes an instance out of service. The instance is removed once its

@@ -95,6 +95,9 @@ type Mount struct {
 	// Copy is set if the container gets the revision's copy of Source instead of the
 	// host's file.
 	Copy FileCopy `json:"copy,omitzero"`
+	// Edit identifies the InputFile that replaces the host's file before the container starts, if that is as a
+	// deploy has left it. It requires stateformat.ExactDeploys.
+	Edit string `json:"edit,omitempty"`
 }
 
 // File is a file written into a container, which comes from neither the image

@@ -151,6 +151,8 @@ func (s Spec) format() int {
 	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
 
 	switch {
+	case s.editsWritableFiles():
+		return stateformat.ExactDeploys
 	case s.disablesBackupDefaults():
 		return stateformat.SafeDefaults
 	case slices.ContainsFunc(services, Service.servesImageFiles):

@@ -54,7 +54,7 @@ var _ = []formatted{
 	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, DrainHost{}, Fail{}, FinishRollout{},
 	FinishTask{}, InProject{}, Park{}, Place{}, RaiseAlert{}, RegisterHost{}, ReportHealth{}, SetSpec{}, StartCanary{},
 	PruneNow{}, RollBack{}, FailCertOrder{}, WakeService{}, RequestMachine{}, DrainMachine{}, PrepareRollback{}, ReportRewind{},
-	ResumeRollout{}, ConfirmRoutes{}, SkipReleaseBackup{},
+	ResumeRollout{}, ConfirmRoutes{}, SkipReleaseBackup{}, StopService{}, ReportSlowStart{},
 }
 
 // ErrOlderHosts is wrapped by the error for a command that cannot be proposed
@@ -88,6 +88,9 @@ func formatOf(cmd Command) int {
 }
 
 func (cmd Fail) format() int {
+	if cmd.Exited {
+		return stateformat.ExactDeploys
+	}
 	if cmd.Fault != "" {
 		return stateformat.HostProofs
 	}

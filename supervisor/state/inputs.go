@@ -63,7 +63,8 @@ type Inputs struct {
 	// Directories lists the stored directories and their subdirectories, sorted by name. Their
 	// files are in Files. Those that are mounted have an ID. It requires stateformat.Checkouts.
 	Directories []InputFile `json:"directories,omitempty"`
-	// Provenance is keyed by "VARIABLE=FILE", of which either part may be empty. It requires stateformat.Checkouts.
+	// Provenance is keyed by "VARIABLE=FILE", of which either part may be empty. A key of the compose file takes
+	// the place of a variable. It requires stateformat.Checkouts.
 	Provenance map[string]Provenance `json:"provenance,omitempty"`
 	// Unstored names the read-only mounts that must be equal on all hosts, but are not part of the
 	// revision. It applies only while a project is deployed, so it is not stored.
@@ -77,9 +78,10 @@ type InputFile struct {
 	// ID is an HMAC of Data under a key of the cluster. A plain hash would let a short
 	// password be guessed.
 	ID string `json:"id"`
-	// Writable is set if a container can write to the host's file, which is therefore
-	// never replaced.
-	Writable bool `json:"writable,omitempty"`
+	// Writable is set if a container can write to the host's file, which is therefore replaced only
+	// if its content is in Replaces. Replaces requires stateformat.ExactDeploys.
+	Writable bool          `json:"writable,omitempty"`
+	Replaces []Fingerprint `json:"replaces,omitempty"`
 	// Omitted is set in a command if Data is that of a retained file with the same ID. It
 	// requires stateformat.Checkouts.
 	Omitted bool `json:"omitted,omitempty"`
@@ -100,7 +102,7 @@ const (
 	InputMount InputKind = "mount"
 	// InputKey is a file that the daemon reads, such as credentials.
 	InputKey InputKind = "key"
-	// InputSeed is the initial content of a file that is bind-mounted writable.
+	// InputSeed is the deployed content of a file that is bind-mounted writable.
 	InputSeed InputKind = "seed"
 )
 
@@ -294,4 +296,14 @@ func contentAt(c Container, target string) string {
 	}
 	m, _ := mountAt(c.Mounts, target)
 	return m.Copy.ID
+}
+
+// editsWritableFiles reports whether a spec has content that requires stateformat.ExactDeploys.
+func (s Spec) editsWritableFiles() bool {
+	for _, service := range s.Services {
+		if slices.ContainsFunc(service.Container.Mounts, func(m Mount) bool { return m.Edit != "" }) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.Inputs.orZero().Files, func(f InputFile) bool { return len(f.Replaces) > 0 })
 }

@@ -212,7 +212,7 @@ func (cmd Fail) apply(ch *change) error {
 	}
 	f := ch.extendStreak(i, cmd)
 	// A failure that was not the instance's fault does not count as a run.
-	if cmd.NameTaken || cmd.Blameless || !(jobs{ch}).fail(i, cmd.Reason) {
+	if (cmd.NameTaken || cmd.Blameless || !(jobs{ch}).fail(i, cmd.Reason)) && !ch.lostRace(i, cmd, f) {
 		ch.countAgainstRelease(i, cmd)
 	}
 	if !cmd.NameTaken && !cmd.Blameless {
@@ -375,7 +375,7 @@ func (ch *change) enter(i Instance, p Phase, reason string) {
 	i.Unhealthy = ""
 	i.UnhealthySince = time.Time{}
 	i.Slow = false
-	i.SlowStart = ""
+	i.SlowStart, i.Misconfigured = "", false
 	i.Avoided = ""
 	if reason != "" {
 		i.Reason = reason

@@ -171,6 +171,16 @@ type ReportSlowStart struct {
 	ID string `json:"id"`
 	// Reason is the result of the latest health check.
 	Reason string `json:"reason"`
+	// Misconfigured is set if the application has started, but not as its health check expects, so that more
+	// time is unlikely to help. It requires stateformat.ExactDeploys.
+	Misconfigured bool `json:"misconfigured,omitempty"`
+}
+
+func (cmd ReportSlowStart) format() int {
+	if cmd.Misconfigured {
+		return stateformat.ExactDeploys
+	}
+	return stateformat.Initial
 }
 
 func (cmd ReportSlowStart) apply(ch *change) error {
@@ -185,7 +195,7 @@ func (cmd ReportSlowStart) apply(ch *change) error {
 		e.Reason, e.Duration, e.Severity = cmd.Reason, ch.now.Sub(i.PhaseAt), SeverityWarning
 		ch.event(e)
 	}
-	i.SlowStart = cmd.Reason
+	i.SlowStart, i.Misconfigured = cmd.Reason, cmd.Misconfigured
 	ch.Instances = ch.Instances.Put(i.ID, i)
 	ch.recordWriter(i.ID)
 	return nil

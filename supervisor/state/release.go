@@ -44,6 +44,9 @@ type Release struct {
 	// AcceptErrors keeps the responses that clients get from failing the release. It requires stateformat.Calls.
 	AcceptErrors bool `json:"accept_errors,omitempty"`
 
+	// Stopped has the stops of the services that the next revision has removed. It requires stateformat.ExactDeploys.
+	Stopped map[string]Rest `json:"stopped,omitempty"`
+
 	// PlainHosts lists the hostnames with TLS that served HTTP and had no certificate when the release started.
 	// It requires stateformat.ExactDeploys.
 	PlainHosts []string `json:"plain_hosts,omitempty"`
@@ -353,6 +356,7 @@ func (ch *change) install(s Spec) {
 			ch.awaitAdoption(name)
 		}
 	}
+	ch.followStops(old)
 	for name := range ch.Scales.All() {
 		if _, kept := ch.Spec.Services[name]; !kept && ch.Owns(name) {
 			ch.Scales = ch.Scales.Delete(name)
@@ -467,6 +471,7 @@ func (cmd RollBack) apply(ch *change) error {
 	}
 	ch.endCanary(CanaryAborted, fmt.Sprintf("revision %d came in between", old.Revision+1))
 	ch.passOnRollback(cmd, func() { ch.beginRollback(cmd, to, restores) })
+	ch.restoreStops(old)
 	changed := difference(old, ch.Spec)
 	ch.event(Event{Kind: EventRolledBack, Revision: ch.Spec.Revision, Previous: cmd.To, By: cmd.By, Change: &changed})
 	return nil

@@ -7,6 +7,8 @@ import "time"
 type Rest struct {
 	By    string    `json:"by"`
 	Since time.Time `json:"since"`
+	// Scope requires stateformat.ExactDeploys.
+	Scope StopScope `json:"scope,omitempty"`
 }
 
 // Restart records the last time that an operator restarted all instances of a
@@ -42,6 +44,8 @@ const (
 type StopService struct {
 	Service string `json:"service"`
 	By      string `json:"by"`
+	// Down marks the stop as part of a down. It requires stateformat.ExactDeploys.
+	Down bool `json:"down,omitempty"`
 }
 
 // StartService starts a service that is stopped or asleep, or a worker that has exited.
@@ -82,16 +86,14 @@ func (cmd StopService) apply(ch *change) error {
 	if err != nil {
 		return err
 	}
-	if scale.Stopped() {
+	// A stop by name outlasts a down.
+	scope := cmd.scope(ch.Cluster)
+	if scale.Stopped() && (scope != StopOfService || scale.Rest.Scope == scope) {
 		return refuse("%s was already stopped by %s", cmd.Service, scale.Rest.By)
 	}
 	ch.recordTried()
 	ch.endRestart(cmd.Service, RestartSuperseded, cmd.By+" has stopped the service")
-	scale, _ = ch.Scales.Get(cmd.Service)
-	scale.Rest = &Rest{By: cmd.By, Since: ch.now}
-	scale.Asleep = false
-	scale.Sleep = Sleep{}
-	ch.Scales = ch.Scales.Put(cmd.Service, scale)
+	ch.setRest(cmd.Service, Rest{By: cmd.By, Since: ch.now, Scope: scope})
 	ch.event(Event{Kind: EventServiceStopped, Service: cmd.Service, By: cmd.By})
 	return nil
 }

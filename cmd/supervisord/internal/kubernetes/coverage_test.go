@@ -23,7 +23,7 @@ func meaningless() map[string]string {
 		"Project":  "corresponds to the namespace, which kubectl selects",
 		"Networks": "is listed as a whole by listUnconverted",
 
-		"Inputs": deployed, "Services.Container.Mounts.Copy": deployed,
+		"Inputs": deployed, "Services.Container.Mounts.Copy": deployed, "Services.Container.Mounts.Edit": deployed,
 
 		"Services.Project": "is set only with --project, which the export rejects",
 
