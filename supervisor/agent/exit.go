@@ -65,6 +65,7 @@ func exitReport(c state.Cluster, op Op) state.Command {
 	return state.Fail{
 		ID: i.ID, Reason: op.Why, Stopped: stopped && c.Supports(stateformat.Operations),
 		OutOfMemory: k.OOMKilled && c.Supports(stateformat.Avoidance),
+		Exited:      !stopped && !k.Running && !k.StartedAt.IsZero() && c.Supports(stateformat.ExactDeploys),
 	}
 }
 

@@ -158,7 +158,22 @@ func (a *Agent) dockerHealth(c Container) error {
 		// The health event may have been lost.
 		a.view.listBy(time.Now().Add(relistStarting))
 	}
-	return fmt.Errorf("its Docker health check reports %s", c.Health)
+	return dockerVerdict(c.Health)
+}
+
+// dockerVerdict is the result of a Docker health check that does not pass.
+type dockerVerdict HealthStatus
+
+func (v dockerVerdict) Error() string { return "its Docker health check reports " + string(v) }
+
+// isMisconfigured reports whether a failed check shows an application that has started, but not as the check
+// expects. Docker may call a stateful instance unhealthy while it recovers its data.
+func isMisconfigured(s state.Service, check error) bool {
+	if verdict, ok := errors.AsType[dockerVerdict](check); ok {
+		return HealthStatus(verdict) != HealthStarting && !s.Stateful
+	}
+	var failure interface{ Misconfigured() bool }
+	return errors.As(check, &failure) && failure.Misconfigured()
 }
 
 // passDockerCheck returns an error unless the Docker health check of a starting instance passes. A failure of that
@@ -203,7 +218,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 	// host.
 	deadline := time.Now().Add(limit)
 	began := time.Now()
-	slow := false
+	var slow, reportedMisconfigured bool
 	var spared time.Time
 	cluster, _ := a.Replica.Current()
 	waking := cluster.Waking(i.Service)
@@ -239,7 +254,9 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 		case isLocalResourceError(err), !time.Now().After(deadline), extended:
 			// It may be ready, or still has time.
 		case a.outlastsTimeout(s, i):
-			slow = slow || a.reportSlowStart(ctx, i, limit, err)
+			if wrong := isMisconfigured(s, err); !slow || wrong != reportedMisconfigured {
+				slow, reportedMisconfigured = a.reportSlowStart(ctx, i, limit, err, wrong), wrong
+			}
 			wait, spared = suspectEvery, time.Now()
 		case time.Since(spared) < limit:
 			// Another instance has only just become ready.
@@ -288,9 +305,10 @@ func (w *warmUp) interval() time.Duration {
 
 // reportSlowStart records that an instance has exceeded its start timeout, and reports
 // whether that succeeded.
-func (a *Agent) reportSlowStart(ctx context.Context, i state.Instance, limit time.Duration, check error) bool {
-	var cmd state.Command = state.ReportSlowStart{ID: i.ID, Reason: check.Error()}
-	if c, _ := a.Replica.Current(); !c.Supports(stateformat.Lifecycle) {
+func (a *Agent) reportSlowStart(ctx context.Context, i state.Instance, limit time.Duration, check error, misconfigured bool) bool {
+	c, _ := a.Replica.Current()
+	var cmd state.Command = state.ReportSlowStart{ID: i.ID, Reason: check.Error(), Misconfigured: misconfigured && c.Supports(stateformat.ExactDeploys)}
+	if !c.Supports(stateformat.Lifecycle) {
 		cmd = state.Note{Event: state.Event{
 			Kind: state.EventInstanceSlow, Severity: state.SeverityWarning, Service: i.Service, Instance: i.Name, Host: i.Host,
 			Reason: check.Error(), Duration: limit,

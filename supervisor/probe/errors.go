@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"strings"
 
@@ -32,6 +33,8 @@ type failure struct {
 	cause error
 	// responded is set if the application has handled an HTTP request.
 	responded bool
+	// status is the status code of that response, or 0.
+	status int
 }
 
 func (f *failure) Error() string { return f.text }
@@ -54,6 +57,12 @@ func badResponse(format string, args ...any) error {
 
 // Responded reports whether the check has reached the application, and not only a proxy for its port.
 func (f *failure) Responded() bool { return f.responded }
+
+// Misconfigured reports whether the application rejects the check's request, which more time is unlikely to change.
+func (f *failure) Misconfigured() bool {
+	temporary := f.status == http.StatusRequestTimeout || f.status == http.StatusTooEarly || f.status == http.StatusTooManyRequests
+	return f.status/100 == 4 && !temporary
+}
 
 // classify assigns a kind to a network error. The kind is otherwise, unless err
 // is a timeout or already has a kind.

@@ -42,16 +42,16 @@ func newHTTPClient(d *net.Dialer) *http.Client {
 	}
 }
 
-func (p *Prober) askHTTP(ctx context.Context, c Check) (status int, err error) {
+func (p *Prober) askHTTP(ctx context.Context, c Check) (Result, error) {
 	path := cmp.Or(c.Path, "/")
 	method := cmp.Or(c.Request.Method, http.MethodGet)
 	doing := method + " " + path
 	if !strings.HasPrefix(path, "/") {
-		return 0, fmt.Errorf("%s: the path must start with /", doing)
+		return Result{}, fmt.Errorf("%s: the path must start with /", doing)
 	}
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.Address+path, nil)
 	if err != nil {
-		return 0, fmt.Errorf("%s: %w", doing, err)
+		return Result{}, fmt.Errorf("%s: %w", doing, err)
 	}
 	req.Host = c.Request.Host
 	req.Header.Set("User-Agent", userAgent)
@@ -66,10 +66,14 @@ func (p *Prober) askHTTP(ctx context.Context, c Check) (status int, err error) {
 		if errors.As(err, &asked) {
 			err = asked.Err
 		}
-		return 0, classify(ctx, doing, err, kind)
+		return Result{}, classify(ctx, doing, err, kind)
 	}
 	defer func() { _ = res.Body.Close() }()
-	return res.StatusCode, checkResponse(ctx, doing, res, c)
+	err = checkResponse(ctx, doing, res, c)
+	if f, ok := errors.AsType[*failure](err); ok {
+		f.status = res.StatusCode
+	}
+	return Result{Status: res.StatusCode, Location: res.Header.Get("Location")}, err
 }
 
 // checkResponse returns an error if a response does not pass a check.

@@ -73,6 +73,8 @@ type Result struct {
 	Latency time.Duration
 	// Status is the status code of an HTTP check, and 0 for other kinds.
 	Status int
+	// Location is that header of the response.
+	Location string
 }
 
 // Prober runs checks. It is safe for concurrent use.
@@ -110,11 +112,11 @@ func (p *Prober) Probe(ctx context.Context, c Check) (Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	start := time.Now()
-	var status int
+	var result Result
 	var err error
 	switch c.Kind {
 	case HTTP:
-		status, err = p.askHTTP(ctx, c)
+		result, err = p.askHTTP(ctx, c)
 	case GRPC:
 		err = p.askGRPC(ctx, c)
 	case TCP:
@@ -131,7 +133,8 @@ func (p *Prober) Probe(ctx context.Context, c Check) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Latency: time.Since(start), Status: status}, nil
+	result.Latency = time.Since(start)
+	return result, nil
 }
 
 // converse connects, calls ask and closes the connection. Canceling ctx

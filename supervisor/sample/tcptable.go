@@ -62,6 +62,18 @@ func listening(proc string) ([]int, error) {
 	return slices.Sorted(maps.Keys(ports)), nil
 }
 
+// ListensOnlyOnLoopback reports whether a process's container listens on a port, and only at loopback addresses.
+func ListensOnlyOnLoopback(pid, port int) (bool, error) {
+	var local, other bool
+	err := scanTables(filepath.Join("/proc", strconv.Itoa(pid)), listens, func(s tableSocket) {
+		if int(s.local.Port()) == port {
+			isLocal := s.local.Addr().Unmap().IsLoopback()
+			local, other = local || isLocal, other || !isLocal
+		}
+	})
+	return local && !other, err
+}
+
 // scanTables calls f for each socket in a state, or in one of several separated by spaces.
 func scanTables(proc, state string, f func(tableSocket)) error {
 	if err := scanTable(filepath.Join(proc, "net", "tcp"), state, f); err != nil {

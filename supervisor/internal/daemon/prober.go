@@ -39,6 +39,9 @@ func (p prober) Probe(ctx context.Context, s state.Service, c agent.Container) (
 		if ports, unread := sample.Listening(c.PID); unread == nil {
 			err = withOtherPorts(err, s.Ingress.Port, ports)
 		}
+		if local, unread := sample.ListensOnlyOnLoopback(c.PID, s.Ingress.Port); unread == nil && local {
+			err = listensElsewhere{fmt.Errorf("%w (the container listens on port %d only at localhost; make it listen on 0.0.0.0)", err, s.Ingress.Port)}
+		}
 	}
 	return true, err
 }
@@ -66,8 +69,16 @@ func withOtherPorts(err error, port int, listening []int) error {
 	for _, n := range listening[:min(len(listening), most)] {
 		others = append(others, strconv.Itoa(n))
 	}
-	return fmt.Errorf("%w (x-ingress.port is %d, but the container listens on %s)", err, port, strings.Join(others, ", "))
+	return listensElsewhere{fmt.Errorf("%w (x-ingress.port is %d, but the container listens on %s)", err, port, strings.Join(others, ", "))}
 }
+
+// listensElsewhere is the failed check of an application that listens, but not where nginx connects.
+type listensElsewhere struct{ error }
+
+func (e listensElsewhere) Unwrap() error { return e.error }
+
+// Misconfigured reports that more time is unlikely to help.
+func (listensElsewhere) Misconfigured() bool { return true }
 
 // probeDirectly runs the check of a published port at the container's own address. The
 // published port must be open too, because nginx may use either.
