@@ -84,6 +84,8 @@ type Round struct {
 	Skew map[string]time.Duration `json:"skew"`
 	// Databases holds the database samples of all hosts.
 	Databases []Database `json:"databases,omitempty"`
+	// Connections lists the usage of each database's connections.
+	Connections []plan.ConnectionUsage `json:"connections,omitempty"`
 	// Facts maps host name to its own health data.
 	Facts map[string]problems.Facts `json:"facts,omitempty"`
 	// FailingRoutes lists the routes that have been failing since a release.

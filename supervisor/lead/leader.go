@@ -62,6 +62,8 @@ type Options struct {
 	Telemetry Telemetry
 	// Databases returns the database samples of all hosts. It may be nil.
 	Databases func() []exchange.Database
+	// FrontPages returns plan.View.FrontPages. It may be nil.
+	FrontPages func() map[string]plan.FrontPage
 	// Peers is nil in a single-host cluster.
 	Peers Peers
 	// Memory returns each service's recorded memory behavior. It may be nil.
@@ -112,6 +114,8 @@ type Leader struct {
 
 	mu    sync.Mutex
 	round plan.Result
+	// connections is from the input of that round.
+	connections []plan.ConnectionUsage
 	// at is the time of the last round, or zero while this host is not the
 	// leader.
 	at time.Time
@@ -290,6 +294,9 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 	if l.Outlook != nil {
 		v.Foreseen, _ = l.Outlook()
 	}
+	if l.FrontPages != nil {
+		v.FrontPages = l.FrontPages()
+	}
 	if l.Peers == nil {
 		v.Contact = nil
 	} else {
@@ -307,7 +314,7 @@ func (l *Leader) plan(ctx context.Context, c state.Cluster) (r plan.Result, late
 	}
 	l.poolHistory = r.NextPoolHistory
 	l.previewHistory = r.NextPreviewHistory
-	l.keep(r)
+	l.keep(r, v.Connections)
 	l.yield(ctx, v)
 	return r, late
 }
@@ -416,10 +423,10 @@ func (l *Leader) checkRollback(ctx context.Context, s plan.Step) state.Command {
 	return instead
 }
 
-func (l *Leader) keep(r plan.Result) {
+func (l *Leader) keep(r plan.Result, connections []plan.ConnectionUsage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.round = r
+	l.round, l.connections = r, connections
 	l.at = time.Now()
 }
 
@@ -427,7 +434,7 @@ func (l *Leader) keep(r plan.Result) {
 func (l *Leader) clearRound() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.round = plan.Result{}
+	l.round, l.connections = plan.Result{}, nil
 	l.at = time.Time{}
 }
 
@@ -450,6 +457,7 @@ func (l *Leader) Round() exchange.Round {
 	r.Pending = l.round.Pending
 	r.Verdicts = l.round.Verdicts
 	r.Pool = l.round.Pool
+	r.Connections = l.connections
 	if l.Memory != nil {
 		r.Memory = capacity.WithFootprints(l.Memory(), r.Memory)
 	}

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"math"
 
 	"github.com/supervisord/supervisord/autoscale"
@@ -66,25 +65,6 @@ func (r *round) connectionBound(service string) (bound autoscale.ConnectionBound
 		}
 	}
 	return bound
-}
-
-// connectionShortage returns an addition to the reason for a release's failure if a database has no connections
-// for a service's additional instance, or "".
-func (r *round) connectionShortage(s state.Service) string {
-	if r.surge(s, 1) == 0 || !r.Cluster.HasWayBack(s.Name) {
-		return ""
-	}
-	for _, db := range r.Connections {
-		free := db.Limit - db.Other
-		for name, each := range db.PerInstance {
-			free -= each * r.Cluster.Working(name)
-		}
-		if own := db.PerInstance[s.Name]; own > 0 && own > free {
-			return fmt.Sprintf("; %s has %d of its %d connections free, and an additional instance needs %d: "+
-				"set deploy.update_config.order to stop-first, shrink the pools or raise max_connections", db.Database, max(0, free), db.Limit, own)
-		}
-	}
-	return ""
 }
 
 func desiredOf(c state.Cluster, service string) int {

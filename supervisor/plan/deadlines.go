@@ -23,7 +23,7 @@ const (
 func (r *round) enforceDeadlines() {
 	ro := r.Cluster.Rollout
 	if ro.Active() && !ro.Stalled {
-		if why := r.overdue(ro.Services, later(ro.Began, ro.Resumed)); why != "" {
+		if why := cmp.Or(misconfiguration(r.Cluster), r.overdue(ro.Services, later(ro.Began, ro.Resumed))); why != "" {
 			r.do(state.StallRollout{Revision: ro.Revision, Why: why + "; the release continues when that changes"}, "deadline")
 		}
 	}
@@ -35,6 +35,16 @@ func (r *round) enforceDeadlines() {
 			r.do(state.FailRestart{Service: scale.Service, Why: why}, "deadline")
 		}
 	}
+}
+
+// misconfiguration describes an instance of the release that more time is unlikely to help, or returns "".
+func misconfiguration(c state.Cluster) string {
+	for _, name := range c.Rollout.Services {
+		if isMisconfigured(c, name) {
+			return slowStartOf(c, name)
+		}
+	}
+	return ""
 }
 
 // overdue returns what an update of services is waiting for, or "" if it has time left.

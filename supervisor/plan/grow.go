@@ -48,6 +48,10 @@ func (r *round) grow(s state.Service, desired int) {
 			r.Pending[s.Name] = waitingForPredecessor
 			return
 		}
+		if why, _ := r.poolTurn(s); why != "" {
+			r.Pending[s.Name] = why
+			return
+		}
 		// Do not unpark for a replacement, which may need to be on another
 		// host.
 		if (n.active >= desired || !r.unpark(s)) && !r.place(s) {

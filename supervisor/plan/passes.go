@@ -236,6 +236,7 @@ func (v View) only(reads []Fact) View {
 		v.Avoided = nil
 		v.Excess = nil
 		v.FailingRoutes = nil
+		v.FrontPages = nil
 	}
 	if !slices.Contains(reads, FactTrials) {
 		v.Trials = nil

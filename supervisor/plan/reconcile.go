@@ -108,6 +108,9 @@ func (r *round) converge(s state.Service, want int) {
 	r.recycle(s, want)
 	r.retireOutdated(s)
 	r.retireSurplus(s, want)
+	if _, stopFirst := r.poolTurn(s); stopFirst && r.count(s).active <= want {
+		s.Update.StopFirst = true
+	}
 	r.stopFirst(s, want)
 	if !r.awaitsProof(s, want) {
 		r.shrink(s, want)

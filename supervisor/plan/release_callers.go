@@ -12,6 +12,9 @@ import (
 // nginx sees no response of a service that is called by name, so the sites in front of it are its witnesses. A caller
 // may keep its connections until the old instances stop, and only then do the new instances get its requests.
 
+// Behind is behind for other packages.
+func Behind(spec state.Spec, service string) []string { return behind(spec, service) }
+
 // behind returns the services that a site's responses may depend on: its dependencies, and the services that any of
 // them may call by name.
 func behind(spec state.Spec, site string) []string {

@@ -22,11 +22,11 @@ func (r *round) rollout() {
 		// A rollback continues despite failures.
 		s, ok := r.Cluster.Spec.Services[name]
 		if ok && !ro.Back && tooManyFailed(r.Cluster, s) {
-			rollBackOrPause(r.draft, s, ro.Last+r.connectionShortage(s))
+			rollBackOrPause(r.draft, s, ro.Last)
 			return
 		}
 	}
-	if !judgeImageFiles(r.draft) && !r.judgeRelease() && !r.judgeRoutes() && !r.inDoubt() {
+	if !judgeImageFiles(r.draft) && !r.judgeRelease() && !r.judgeRoutes() && !r.judgeFrontPages() && !r.inDoubt() {
 		judgeSites(r.draft)
 	}
 }
@@ -44,7 +44,7 @@ func (r *round) finishRollout() {
 			return
 		}
 	}
-	if awaitsPages(r.Cluster) != "" {
+	if awaitsPages(r.Cluster) != "" || awaitsFrontPage(r.draft) {
 		return
 	}
 	cmd := state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(stateformat.Lifecycle)}

@@ -43,6 +43,8 @@ type View struct {
 	Responses map[string][]Second
 	// FailingRoutes lists the routes that have been failing since a release.
 	FailingRoutes []routestats.Finding
+	// FrontPages maps a site to the evidence on its front page. It is nil if nothing requests those pages.
+	FrontPages map[string]FrontPage
 	// QuietSince maps each site that may sleep to the time since which every host that is not lost
 	// has reported no request and no open connection. A site is omitted if it is in use, if a report
 	// is missing, or if a host could not hold its requests.

@@ -51,7 +51,7 @@ func (r *round) stageComplete(s state.Service) bool {
 	why := ""
 	switch r.stages[s.Name] {
 	case state.StageBackups:
-		why = cmp.Or(awaitsBackups(r.Cluster, s), awaitsOwedBackup(r.Cluster, s), awaitsImageFiles(r.Cluster, s))
+		why = cmp.Or(awaitsBackups(r.Cluster, s), awaitsOwedBackup(r.Cluster, s), awaitsImageFiles(r.Cluster, s), awaitsBaseline(r.draft, s))
 	case state.StageJobs:
 		why = r.awaitsJobs(s)
 	case state.StageDependencies:
