@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing/fstest"
 	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -243,6 +244,10 @@ func Fingerprint(name string) state.Fingerprint {
 		root = os.DirFS(path.Dir(name))
 		start = path.Base(name)
 	}
+	return fingerprintOf(root, start)
+}
+
+func fingerprintOf(root fs.FS, start string) state.Fingerprint {
 	sum := sha256.New()
 	var regular []string
 	var entries, files, size int64
@@ -272,6 +277,12 @@ func Fingerprint(name string) state.Fingerprint {
 		return state.FingerprintEmpty
 	}
 	return state.Fingerprint(hex.EncodeToString(sum.Sum(nil)))
+}
+
+// FileFingerprint returns the Fingerprint that a regular file with a name and content has.
+func FileFingerprint(name string, data []byte) state.Fingerprint {
+	name = path.Base(name)
+	return fingerprintOf(fstest.MapFS{name: {Data: data}}, name)
 }
 
 func copyFile(to io.Writer, root fs.FS, name string) error {

@@ -83,7 +83,7 @@ func Rehash(spec state.Spec) (state.Spec, error) {
 func withoutCopies(mounts []state.Mount) []state.Mount {
 	mounts = slices.Clone(mounts)
 	for n := range mounts {
-		mounts[n].Copy = state.FileCopy{}
+		mounts[n].Copy, mounts[n].Edit = state.FileCopy{}, ""
 	}
 	return mounts
 }

@@ -61,6 +61,7 @@ func (b *builder) spec(name string) state.Spec {
 	if b.project != nil {
 		b.sidecars(spec)
 		b.linkAliases(spec.Services)
+		b.stopLoneInstancesFirst(spec)
 		b.resources(&spec)
 		b.storageBackups(spec)
 		b.fileObjects()
