@@ -166,7 +166,7 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 		return done, unrestored(c)
 	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(stateformat.Stages):
 		return done, r.resume(ctx, c, d)
-	case changesNothing(c, spec, d) && c.Scope() != "":
+	case changesNothing(c, spec, d) && r.target.Options != (state.ProjectOptions{}):
 		return done, r.renew(ctx, c)
 	case changesNothing(c, spec, d) && d.Restore != nil && c.Rebuild.Active():
 		return done, r.propose(ctx, r.rebuild(d)...)

@@ -71,6 +71,9 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 			return spec, nil, withNotes(err, notes)
 		}
 	}
+	if spec, err = r.traceKeys(ctx, c, spec, d); err != nil {
+		return spec, nil, err
+	}
 	if err := r.checkNeighbors(c, spec); err != nil {
 		return spec, nil, err
 	}
@@ -85,8 +88,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	}
 	differences, err := r.compareMounts(ctx, c, spec, d.Project)
 	warnings = slices.Concat(warnings, r.erasedBySleep(spec), rebuildWarnings(spec, d), differences,
-		state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec), scheduleZones(spec, time.Now()),
-		undoneDeploys(c, spec, d))
+		state.ProtectionWarnings(c.Spec, spec), c.DomainWarnings(spec), dbversion.Warnings(c, spec), scheduleZones(spec, time.Now()))
 	return spec, warnings, err
 }
 

@@ -148,14 +148,10 @@ func findFile(specs []state.Spec, matches func(state.Inputs, state.InputFile) bo
 	return state.InputFile{}, false
 }
 
-// seed creates a file that containers write to, if this host has never had it.
+// seed creates a file that containers write to if this host has never had it, and otherwise delivers its edit.
 func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 	path := filepath.Clean(m.Source)
-	var dir string
-	f, ok := findFile(c.AllSpecs(), func(in state.Inputs, f state.InputFile) bool {
-		dir = in.Dir
-		return f.Writable && (f.Name == path || filepath.Join(in.Dir, f.Name) == path)
-	})
+	f, view, dir, ok := seedOf(c, m)
 	if !ok {
 		return nil
 	}
@@ -167,6 +163,11 @@ func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 			// The launch reports the missing data.
 			return nil
 		}
+	case err != nil && within(resolved(path), resolved(dir)):
+		if err := deliver(view, path, f); err != nil {
+			return fmt.Errorf("update %s on %s: %w", path, k.Host, err)
+		}
+		return nil
 	case err != nil, len(entries) > 0:
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 func (h *Host) Finish(c state.Cluster, spec state.Spec) state.Spec {
 	active := declared(c.Spec)
 	spec.Services = maps.Clone(spec.Services)
+	spec = h.withEdits(c.Spec, spec)
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		if copies := copiesOf(s); copies != "" {
@@ -37,11 +38,13 @@ func (h *Host) Finish(c state.Cluster, spec state.Spec) state.Spec {
 
 func mix(hash, with string) string { return checksum([]byte(hash + " " + with))[:32] }
 
-// copiesOf identifies the copies that a service mounts, or returns "" if there are none.
+// copiesOf identifies the copies and edits that a service mounts, or returns "" if there are none.
 func copiesOf(s state.Service) (all string) {
 	for _, m := range s.Container.Mounts {
 		if m.Copy.ID != "" {
 			all += " " + m.Target + "=" + m.Copy.Name()
+		} else if m.Edit != "" {
+			all += " " + m.Target + "=" + m.Edit
 		}
 	}
 	return all

@@ -186,7 +186,7 @@ func TestDeletedOrEmptiedSecretIsNoEdit(t *testing.T) {
 	a.wantMounted("db", "/run/secrets/password", "second", 0o644)
 }
 
-func TestWritableFileIsNeverReplaced(t *testing.T) {
+func TestWrittenFileIsNeverReplaced(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, replicatest.New(t, "a"), "a", nil).start()
 	client := newDirectory(t, map[string]string{
@@ -202,9 +202,7 @@ func TestWritableFileIsNeverReplaced(t *testing.T) {
 	a.wantMounted("app", "/state.json", "{}", 0o644)
 	a.write("state.json", `{"written": true}`)
 	client.write("state.json", `{"deployed": true}`)
-	if spec, warnings := a.deploy(client.request()); spec.Revision != 1 || !strings.Contains(warnings, "state.json is mounted writable") {
-		t.Errorf("revision %d, warnings %q", spec.Revision, warnings)
-	}
+	a.rejected(client.request(), "state.json has changed both in your directory and on a", "--overwrite state.json")
 	a.wantMounted("app", "/state.json", `{"written": true}`, 0o644)
 	a.wantMounted("reader", "/state.json", `{"written": true}`, 0o644)
 }

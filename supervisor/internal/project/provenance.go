@@ -32,6 +32,9 @@ type slot struct{ variable, file string }
 func (s slot) key() string { return s.variable + "=" + s.file }
 
 func (s slot) String() string {
+	if s.file == composeFile {
+		return s.variable
+	}
 	if s.variable != "" && s.file != "" {
 		return s.variable + " in " + s.file
 	}
@@ -107,6 +110,8 @@ type tracer struct {
 type conflict struct {
 	slot
 	why, flag string
+	// values has both values if they are no secret, and keep is a flag that keeps the cluster's value. Both may be "".
+	values, keep string
 }
 
 func (h *Host) newTracer(c state.Cluster, r record, base view, b *state.Bundle, identify func([]byte) string) *tracer {
@@ -262,7 +267,7 @@ func (t *tracer) set(s slot, p state.Provenance, id string, flags ...string) sta
 	}
 	allowed := slices.ContainsFunc(flags, func(name string) bool { return t.overwrites(t.bundle, name) })
 	if why := t.objection(s, p, id); why != "" && !allowed {
-		t.conflicts = append(t.conflicts, conflict{s, why, flags[0]})
+		t.conflicts = append(t.conflicts, conflict{slot: s, why: why, flag: flags[0]})
 	}
 	return replaced(p, id, t.place)
 }
@@ -296,13 +301,18 @@ func (t *tracer) mayRemove(name string) bool {
 	return t.overwrites(t.bundle, name) || t.knows(s, t.fileProvenance(name, state.InputMount)[s])
 }
 
+func (t *tracer) isStored(name string) bool {
+	_, stored := t.cluster.Spec.Inputs.File(name)
+	return stored
+}
+
 func (t *tracer) sent(name string) bool { return t.paths[t.path(name)] }
 
 // traceFile follows a file of the next revision. root is the stored directory that contains it, if any.
 func (t *tracer) traceFile(f state.InputFile, root string) {
 	all := t.fileProvenance(f.Name, f.Kind)
 	values := t.valuesOf(f.Name, f.Kind, append([]byte{}, f.Data...))
-	_, existed := t.cluster.Spec.Inputs.File(f.Name)
+	existed := t.isStored(f.Name)
 	for s, id := range values {
 		if _, known := all[s]; known {
 			continue
@@ -396,13 +406,14 @@ func variableOf(spec state.Spec, name string) (state.Variable, bool) {
 }
 
 // trace sets the provenance of the next revision's inputs. It returns an error if the client's values
-// would replace newer ones. Until all hosts can record provenance, a client's values always win.
+// would replace newer ones. A client's values always win in a preview, which follows its branch, and until all
+// hosts can record provenance.
 func (t *tracer) trace(in *state.Inputs) error {
-	if !t.cluster.Supports(stateformat.Checkouts) {
+	if t.side.Preview || !t.cluster.Supports(stateformat.Checkouts) {
 		return nil
 	}
 	for _, f := range in.Files {
-		if f.Kind != state.InputSeed && !f.Writable {
+		if !f.Writable || (f.Kind == state.InputSeed && t.place != onHost && t.isStored(f.Name)) {
 			t.traceFile(f, t.rootOf(in.Directories, f.Name))
 		}
 	}
@@ -419,15 +430,18 @@ func (t *tracer) trace(in *state.Inputs) error {
 	return t.rejection()
 }
 
-// rejection returns the error for the conflicts. It has no values.
+// rejection returns the error for the conflicts. It has no secret values.
 func (t *tracer) rejection() error {
 	names := map[string][]string{}
-	var flags, reasons []string
+	var flags, keeps, reasons []string
 	for _, c := range t.conflicts {
 		if t.fragments[c.slot] {
 			c.variable = "a line without a value"
 		}
-		names[c.why] = append(names[c.why], c.slot.String())
+		names[c.why] = append(names[c.why], strings.TrimSuffix(c.slot.String()+": "+c.values, ": "))
+		if c.keep != "" {
+			keeps = append(keeps, c.keep)
+		}
 		flags = append(flags, "--overwrite "+c.flag)
 	}
 	for _, why := range slices.Sorted(maps.Keys(names)) {
@@ -442,10 +456,18 @@ func (t *tracer) rejection() error {
 	if t.bundle.Checkout == nil {
 		force = "upgrade this client and " + force
 	}
+	keep := fmt.Sprintf("copy them from %s on a host, or remove your file or variable", t.dir)
+	switch {
+	case len(keeps) == len(t.conflicts):
+		keep = "update your file, or add " + strings.Join(slices.Sorted(slices.Values(keeps)), " ")
+	case t.side.Name != "":
+		keep = "update your copy"
+	case t.conflicts[0].file == composeFile:
+		keep = "copy them from " + t.file.Path + " on a host"
+	}
 	return &exchange.Error{
 		Status:  http.StatusConflict,
 		Message: "the deploy would replace values that are newer in the cluster: " + strings.Join(reasons, "; "),
-		Hint: fmt.Sprintf("nothing was changed; to keep the cluster's values, copy them from %s on a host, or remove your "+
-			"file or variable; to deploy yours, %s", t.dir, force),
+		Hint:    fmt.Sprintf("nothing was changed; to keep the cluster's values, %s; to deploy yours, %s", keep, force),
 	}
 }

@@ -175,7 +175,11 @@ func (h *Host) Resolve(ctx context.Context, c state.Cluster, text []byte, b *sta
 	if err != nil {
 		return spec, nil, err
 	}
-	warnings = append(warnings, h.keepData(c.Spec, spec.Inputs)...)
+	undelivered, err := h.keepData(ctx, c, b, spec.Inputs)
+	if err != nil {
+		return spec, nil, err
+	}
+	warnings = append(warnings, undelivered...)
 	if b != nil {
 		notes, err := h.unsent(*b, *spec.Inputs)
 		if err = errors.Join(err, h.checkOutgrown(c, *b, *spec.Inputs)); err != nil {
@@ -293,33 +297,6 @@ func (h *Host) unsent(b state.Bundle, in state.Inputs) (warnings []string, err e
 	return warnings, nil
 }
 
-// keepData removes from the inputs what would replace a file that containers write to,
-// and returns a warning for each such file whose new content has no effect.
-func (h *Host) keepData(active state.Spec, in *state.Inputs) (warnings []string) {
-	files := in.Files
-	in.Files = nil
-	for _, f := range files {
-		old, stored := active.Inputs.File(f.Name)
-		disk := readDisk(h.path(f.Name))
-		wouldReplace := (stored && old.ID != f.ID) || (!stored && disk.exists())
-		differs := !bytes.Equal(f.Data, disk.data) && wouldReplace
-		if f.Writable && differs {
-			warnings = append(warnings, f.Name+" is mounted writable, so it is data and a deploy does not replace it on the hosts; mount it with :ro if it is configuration")
-		}
-		switch {
-		case f.Kind != state.InputSeed:
-		case !disk.exists() && !h.mirrors(h.path(f.Name)):
-			warnings = append(warnings, f.Name+" is mounted writable and is outside the project directory, so it is not created; copy it to the service's host")
-		case stored && old.Kind == state.InputSeed:
-			f = old
-		case disk.exists() && !stored:
-			continue
-		}
-		in.Files = append(in.Files, f)
-	}
-	return warnings
-}
-
 // ResolveEdit resolves this host's compose file and the edits in its directory. Call
 // Committed once the spec is active.
 func (h *Host) ResolveEdit(ctx context.Context, c state.Cluster, text string) (state.Spec, []string, error) {
@@ -344,6 +321,9 @@ func (h *Host) ResolveEdit(ctx context.Context, c state.Cluster, text string) (s
 	spec, warnings, consulted, err := h.gather(ctx, []byte(text), s)
 	if err == nil {
 		err = h.newTracer(c, r, s.files, nil, identify).trace(spec.Inputs)
+	}
+	if err == nil {
+		spec, err = h.TraceKeys(ctx, c, spec, nil, nil)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -27,7 +27,7 @@ func (h *Host) Side(p state.Project, restricted bool) Side {
 	dir := h.sideDir(p.Name)
 	return Side{main: h, own: &Host{
 		file: compose.File{Path: filepath.Join(dir, filepath.Base(h.file.Path))}, dir: dir,
-		side: compose.Side{Name: p.Name, Preview: p.IsPreview(), Restricted: restricted},
+		Survey: h.Survey, side: compose.Side{Name: p.Name, Preview: p.IsPreview(), Restricted: restricted},
 		// Equal files have different IDs in each project, so that projects share no copies.
 		secret: func(ctx context.Context) ([]byte, error) {
 			key, err := h.secret(ctx)
@@ -46,6 +46,11 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 	from.visible = fence.visible
 	from.replaces = &c.Spec
 	from.checkUnset = keepsValues(c, b)
+	identify, err := s.own.identifier(ctx)
+	if err != nil {
+		return state.Spec{}, nil, err
+	}
+	t := s.own.newTracer(c, record{}, from.files, b, identify)
 	if b != nil {
 		if err := cmp.Or(fence.checkBundle(*b), s.addBundle(&from, *b)); err != nil {
 			return state.Spec{}, nil, err
@@ -61,7 +66,7 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		return spec, nil, fmt.Errorf("the file declares %s as a preview, but no active revision does, so it would be permanent; "+
 			"first deploy x-supervisor.previews in the project that it copies, or add --expire", side.Name)
 	case !side.Restricted:
-		warnings = slices.Concat(warnings, s.own.keepData(c.Spec, spec.Inputs), s.hostPathWarnings(spec))
+		warnings = append(warnings, s.hostPathWarnings(spec)...)
 	case !reflect.DeepEqual(spec.Previews, c.Spec.Previews):
 		warnings = append(warnings, "x-supervisor.previews: ignored: a token that is limited to projects cannot change the declaration")
 		spec.Previews = c.Spec.Previews
@@ -80,7 +85,14 @@ func (s Side) Resolve(ctx context.Context, c state.Cluster, text []byte, b *stat
 		return spec, warnings, err
 	}
 	notes, err := s.checkSecrets(c, spec, b)
-	return spec, append(warnings, notes...), err
+	if err != nil {
+		return spec, nil, err
+	}
+	undelivered, err := s.own.keepData(ctx, c, b, spec.Inputs)
+	if err != nil {
+		return spec, nil, err
+	}
+	return spec, slices.Concat(warnings, notes, undelivered), t.trace(spec.Inputs)
 }
 
 // WithImages is as in Host. If the Side is restricted, the entire revision must pass the restrictions.
@@ -94,6 +106,11 @@ func (s Side) WithImages(ctx context.Context, c state.Cluster, text []byte, imag
 		return parsed, nil
 	}
 	return withImages(c.Spec, parsed, images)
+}
+
+// TraceKeys is as in Host.
+func (s Side) TraceKeys(ctx context.Context, c state.Cluster, spec state.Spec, b *state.Bundle, flagged map[string]string) (state.Spec, error) {
+	return s.own.TraceKeys(ctx, c, spec, b, flagged)
 }
 
 // Finish is as in Host.

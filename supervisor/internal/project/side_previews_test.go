@@ -28,7 +28,7 @@ func declared(restricted bool) state.DeployTarget {
 // warningsOf returns the warnings of a deploy that must succeed.
 func (h *host) warningsOf(target state.DeployTarget, files map[string]string) string {
 	h.t.Helper()
-	done, err := h.releases.In(target).Deploy(h.t.Context(), newDirectory(h.t, files).request())
+	done, err := h.releases.In(target).Deploy(h.t.Context(), newDirectory(h.t, files).request("HOME=/home/ann"))
 	must(h.t, err)
 	return strings.Join(done.Warnings, "\n")
 }

@@ -82,7 +82,7 @@ func TestSideProjectHasItsOwnFiles(t *testing.T) {
 	secrets.Of(before)
 	spec, _, err := h.releases.In(preview(true)).Preview(t.Context(), before, client.request(), tags{}.pins())
 	must(t, err)
-	d, err := diff.Deploy(before.In("pr-1"), spec, nil)
+	d, err := diff.Deploy(before.In("pr-1"), spec, diff.Request{})
 	must(t, err)
 	if len(d.Services) != 1 || d.Services[0].Name != "pr-1.web" || d.Services[0].Instances.Start != 1 {
 		t.Errorf("the dry run reports %+v", d)

@@ -120,6 +120,11 @@ func (f sideFiles) Resolve(ctx context.Context, c state.Cluster, text []byte, _ 
 	return p.Spec, nil, nil
 }
 
+// TraceKeys implements release.Projects.
+func (sideFiles) TraceKeys(_ context.Context, _ state.Cluster, spec state.Spec, _ *state.Bundle, _ map[string]string) (state.Spec, error) {
+	return spec, nil
+}
+
 // Finish implements release.Projects.
 func (sideFiles) Finish(_ state.Cluster, spec state.Spec) state.Spec { return spec }
 
