@@ -40,6 +40,7 @@ func mayImport() map[string][]string {
 		// The replicated state holds policies and sites as values.
 		"supervisor/state": {"autoscale", "backup", "internal/ctxtime", "lbconfig"},
 		"supervisor/plan": {
+			"lbconfig",
 			"supervisor/internal/ingress/imagefiles",
 			"supervisor/internal/ingress/routestats",
 			"supervisor/plan/internal/pool", "supervisor/internal/containers/depends",
@@ -149,7 +150,6 @@ func mayImport() map[string][]string {
 		"supervisor/internal/containers/tags": {"internal/durable", "supervisor/internal/follow", "supervisor/state"},
 		"supervisor/release": {
 			"supervisor/internal/preflight",
-			"supervisor/internal/containers/undone",
 			"supervisor/internal/containers/tags",
 			"backup", "backup/sink", "lbconfig", "supervisor/exchange",
 			"supervisor/internal/storage/dbversion", "supervisor/plan", "supervisor/state",
@@ -241,6 +241,7 @@ func mayImport() map[string][]string {
 
 		"supervisor/internal/project": {
 			"internal/textfile",
+			"supervisor/internal/containers/undone", "supervisor/internal/filekeys",
 			"internal/durable", "supervisor/compose", "supervisor/exchange", "supervisor/internal/follow",
 			"supervisor/internal/redact", "supervisor/seal", "supervisor/state",
 		},
@@ -366,6 +367,7 @@ func mayImport() map[string][]string {
 			"supervisor/sample", "supervisor/specsync", "supervisor/state", "supervisor/tasks", "systemd",
 		},
 		"supervisor/internal/node": {
+			"supervisor/internal/ingress/frontpage", "supervisor/plan",
 			"supervisor/internal/borrow", "supervisor/internal/statecheck",
 			"supervisor/internal/ingress/imagefiles/copier",
 			"supervisor/internal/follow",
@@ -387,6 +389,7 @@ func mayImport() map[string][]string {
 		"internal/portfilter":                   {"internal/durable"},
 		"supervisor/internal/ingress/portguard": {"internal/portfilter", "supervisor/agent", "supervisor/state", "supervisor/tick"},
 		"supervisor/internal/daemon": {
+			"supervisor/internal/ingress/frontpage",
 			"supervisor/internal/preflight",
 			"supervisor/internal/follow", "supervisor/internal/ingress/hostfiles/fileserver",
 			"supervisor/internal/ingress/imagefiles/filestore",
@@ -437,7 +440,7 @@ func mayImport() map[string][]string {
 		},
 		"cmd/supervisord/internal/progress": {
 			"internal/suggest", "cmd/supervisord/internal/cli", "cmd/supervisord/internal/console",
-			"internal/ctxtime", "lbconfig", "supervisor/api", "supervisor/problems", "supervisor/state", "supervisor/wording",
+			"internal/ctxtime", "supervisor/api", "supervisor/problems", "supervisor/state", "supervisor/wording",
 		},
 		"cmd/supervisord/internal/preview":   {"autoscale", "supervisor/api", "supervisor/capacity", "supervisor/state"},
 		"cmd/supervisord/internal/firewall":  nil,
@@ -457,8 +460,12 @@ func mayImport() map[string][]string {
 		"internal/wait":             nil,
 		"internal/textfile":         nil,
 
-		"internal/imagestream":     nil,
-		"supervisor/internal/diff": {"supervisor/state"},
+		"internal/imagestream":         nil,
+		"supervisor/internal/diff":     {"supervisor/internal/containers/depends", "supervisor/internal/filekeys", "supervisor/plan", "supervisor/state"},
+		"supervisor/internal/filekeys": nil,
+		"supervisor/internal/ingress/frontpage": {
+			"autoscale", "lbconfig", "supervisor/health", "supervisor/internal/ingress/served", "supervisor/plan", "supervisor/probe", "supervisor/state",
+		},
 
 		"examples/backend": nil,
 	}

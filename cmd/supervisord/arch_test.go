@@ -30,10 +30,10 @@ func ownedBy() map[string][]string {
 		"github.com/cpuguy83/dockercfg":       {"supervisor/engine"},
 		"github.com/docker/go-connections":    {"supervisor/engine"},
 		"github.com/shirou/gopsutil":          {"supervisor/sample"},
-		"github.com/compose-spec":             {"supervisor/compose"},
+		"github.com/compose-spec":             {"supervisor/compose", "supervisor/internal/filekeys"},
 		"github.com/google/renameio":          {"internal/durable", "test/internal/clocktest"},
 		"github.com/fsnotify":                 {"supervisor/compose/watch"},
-		"go.yaml.in/yaml":                     {"supervisor/compose", "test/internal/mutants"},
+		"go.yaml.in/yaml":                     {"supervisor/compose", "test/internal/mutants", "supervisor/internal/filekeys"},
 		"github.com/prometheus/client_golang": {"supervisor/api"},
 		"github.com/prometheus/client_model":  {"supervisor/appmetric"},
 		"github.com/prometheus/common":        {"supervisor/appmetric"},
@@ -61,7 +61,7 @@ func pure() []string {
 		"supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains",
 		"supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff",
 		"supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "internal/suggest", "cmd/supervisord/internal/kubernetes",
-		"supervisor/internal/preflight",
+		"supervisor/internal/preflight", "supervisor/internal/filekeys",
 	}
 }
 

@@ -32,6 +32,7 @@ type Backend struct {
 	CacheBackend
 	HistoryBackend
 	NotifyBackend
+	ReadinessBackend
 	// UploadBackend, PreviewBackend, LocationBackend, ProjectBackend and MigrationBackend may be nil.
 	UploadBackend
 	PreviewBackend
@@ -171,6 +172,8 @@ type Local struct {
 	Facts map[string]problems.Facts `json:"-"`
 	// FailingRoutes lists the routes that have been failing since a release.
 	FailingRoutes []routestats.Finding `json:"-"`
+	// Connections lists the usage of each database's connections.
+	Connections []plan.ConnectionUsage `json:"-"`
 	// Stalled is the reason why this host's loop counts as stuck, or empty if
 	// it does not.
 	Stalled string `json:"stalled,omitempty"`

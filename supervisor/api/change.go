@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -85,6 +86,15 @@ func (s *server) operate(command func(service, by string) state.Command) func(*h
 		}
 		return Operated{Service: s.view(r).service(name), LastEvent: c.LastEvent}, nil
 	}
+}
+
+func (s *server) stop(r *http.Request) (any, error) {
+	down, err := boolParam(r, "down")
+	if err != nil {
+		return nil, err
+	}
+	down = down && s.current(r).Supports(stateformat.ExactDeploys)
+	return s.operate(func(name, by string) state.Command { return state.StopService{Service: name, By: by, Down: down} })(r)
 }
 
 // Operation is an operator action on a service.

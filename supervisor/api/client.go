@@ -51,6 +51,8 @@ type Client struct {
 	// project is empty for the main project.
 	project string
 	options state.ProjectOptions
+	// flag names a query parameter that is true in every request, or is "".
+	flag string
 	// wait is the value of waitHeader, or "".
 	wait string
 }

@@ -27,6 +27,18 @@ func (c *Client) WithProjectOptions(o state.ProjectOptions) *Client {
 	return &scoped
 }
 
+// ForUp returns a client whose dry runs also start the services that a down has stopped. It shares c's connections.
+func (c *Client) ForUp() *Client { return c.withFlag("up") }
+
+// ForDown returns a client whose stops are part of a down. It shares c's connections.
+func (c *Client) ForDown() *Client { return c.withFlag("down") }
+
+func (c *Client) withFlag(name string) *Client {
+	flagged := *c
+	flagged.flag = name
+	return &flagged
+}
+
 // Projects lists the projects that the caller may see.
 func (c *Client) Projects(ctx context.Context) (Projects, error) {
 	return get[Projects](ctx, c, "v1/projects", nil)
@@ -48,6 +60,9 @@ func (c *Client) projectQuery() url.Values {
 	q := url.Values{}
 	if c.project != "" {
 		q.Set("project", c.project)
+	}
+	if c.flag != "" {
+		q.Set(c.flag, "true")
 	}
 	if c.options.Expire != nil {
 		q.Set("expire", c.options.Expire.String())

@@ -19,6 +19,8 @@ type (
 	Diff = diff.Diff
 	// ServiceDiff lists the differences in one service.
 	ServiceDiff = diff.Service
+	// ValueDiff is a key of the compose file whose value differs.
+	ValueDiff = diff.Value
 	// NamesDiff lists what a change adds, changes and removes.
 	NamesDiff = diff.Names
 )
@@ -33,7 +35,8 @@ func (s *server) diffRoutes() []route {
 	return []route{
 		{pattern: "POST /v1/deploy/dry-run", needs: needsDeploy, scope: scopeNew, projectToken: needsDeploy,
 			summary: "Show what a deploy would change",
-			query:   projectOptionParams(), request: Deploy{}, response: Diff{}, answer: s.dryRun, unaudited: true},
+			query:   append(projectOptionParams(), param{"up", paramBool, "Also start the services that a down has stopped"}),
+			request: Deploy{}, response: Diff{}, answer: s.dryRun, unaudited: true},
 		{pattern: "GET /v1/revisions/{from}/diff/{to}", needs: needsRead, scope: scopeProject, projectToken: needsRead,
 			summary:  "Compare two revisions",
 			response: Diff{}, answer: s.diffRevisions},
@@ -51,6 +54,10 @@ func (s *server) dryRun(r *http.Request) (any, error) {
 	if s.backend.PreviewBackend == nil {
 		return nil, &Error{Status: http.StatusNotFound, Message: "this server does not support dry runs"}
 	}
+	up, err := boolParam(r, "up")
+	if err != nil {
+		return nil, err
+	}
 	c := s.current(r)
 	spec, warnings, err := deployer.Preview(r.Context(), c, body)
 	if e, ok := errors.AsType[*dbversion.Error](err); ok {
@@ -58,7 +65,7 @@ func (s *server) dryRun(r *http.Request) (any, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	d, err := diff.Deploy(c, spec, body.Confirm)
+	d, err := diff.Deploy(c, spec, diff.Request{Confirmed: body.Confirm, Up: up, Connections: s.backend.Local().Connections})
 	if err != nil {
 		return nil, &Error{Status: http.StatusConflict, Message: "the deploy would be rejected: " + reasonOf(err)}
 	}

@@ -68,10 +68,10 @@ func TestProjectTokenOnEveryRoute(t *testing.T) {
 		"POST /v1/deploy", "POST /v1/deploy/dry-run", "POST /v1/images", "POST /v1/images/check", "POST /v1/rollback",
 		"POST /v1/services/{name}/scale", "POST /v1/services/{name}/stop", "POST /v1/services/{name}/start",
 		"POST /v1/services/{name}/restart", "POST /v1/services/{name}/purge", "POST /v1/projects/{project}/remove",
-		"GET /v1/revisions/{revision}", "GET /v1/rollback/plan", "POST /v1/deploy/rehearse",
+		"GET /v1/revisions/{revision}", "GET /v1/rollback/plan", "POST /v1/deploy/rehearse", "GET /v1/readiness/pages",
 	}
 	forReadRole := regexp.MustCompile(`^GET /v1/(status|projects|services|instances|databases|decisions|series|events|logs|` +
-		`pulls|revisions$|revisions/\{from|backups$|tasks|volumes|certs|alerts)|^\w+ /v1/sign-in(/code)?$`)
+		`pulls|readiness$|revisions$|revisions/\{from|backups$|tasks|volumes|certs|alerts)|^\w+ /v1/sign-in(/code)?$`)
 	queries := []string{
 		"", "project=*", "project=acme", "project=vault", "project=pr-1&project=vault", "project=pr-2&after=0",
 		"project=pr-1&after=0", "project=pr-1&nginx=true", "project=pr-1&host=alpha", "service=vault.web",

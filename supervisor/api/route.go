@@ -90,7 +90,7 @@ func (s *server) groups() []routeGroup {
 		{"Status", s.statusRoutes()},
 		{"Scaling and history", s.historyRoutes()},
 		{"Events and logs", s.streamRoutes()},
-		{"Deploys", slices.Concat(s.releaseRoutes(), s.diffRoutes(), s.migrationRoutes(), s.uploadRoutes())},
+		{"Deploys", slices.Concat(s.releaseRoutes(), s.diffRoutes(), s.readinessRoutes(), s.migrationRoutes(), s.uploadRoutes())},
 		{"Projects", s.projectRoutes()},
 		{"Operations", s.operationRoutes()},
 		{"Backups and data", slices.Concat(s.backupRoutes(), s.dataRoutes(), s.standbyRoutes())},

@@ -45,6 +45,8 @@ type Backend struct {
 	foreign  []state.Candidate
 	pulls    []api.ImagePull
 	failWith error
+	// shortfalls and brokenPages are what the project lacks.
+	shortfalls, brokenPages []api.Shortfall
 }
 
 // API returns b in the form that api.Handler accepts.
@@ -52,7 +54,7 @@ func (b *Backend) API() api.Backend {
 	return api.Backend{
 		ClusterBackend: b, HostBackend: b, InstanceBackend: b, ReleaseBackend: b,
 		AdoptionBackend: b, TaskBackend: b, CertBackend: b, TokenBackend: b, CacheBackend: b, HistoryBackend: b, NotifyBackend: b,
-		PreviewBackend: b, ProjectBackend: b, MigrationBackend: migrations{},
+		ReadinessBackend: b, PreviewBackend: b, ProjectBackend: b, MigrationBackend: migrations{},
 	}
 }
 

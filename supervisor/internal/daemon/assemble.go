@@ -19,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/health"
 	"github.com/supervisord/supervisord/supervisor/history"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/frontpage"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
 	"github.com/supervisord/supervisord/supervisor/internal/node"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
@@ -126,7 +127,7 @@ func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *dir
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
 		Engine: s.engine, HasFiles: s.engine.HasFiles, RunHook: engine.Hooks{Engine: s.engine}.Run, Balance: s.balance,
 		LacksWAL: lacksWAL(s.engine),
-		Prober:   prober{p, routes}, Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
+		Prober:   prober{p, routes}, Visit: frontpage.Over(p), Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
 		LongRequests: func() (map[string]int, error) { return long.InFlight(true) },
 		File:         specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs: &certs.CertifierOptions{

@@ -41,6 +41,7 @@ func (s *Daemon) backend() api.Backend {
 		HistoryBackend:   s.allHistory(),
 		NotifyBackend:    n.Notifier,
 		UploadBackend:    s.engine,
+		ReadinessBackend: n,
 		PreviewBackend:   previews,
 		ProjectBackend:   projectBackend{releases, previews},
 		MigrationBackend: migrationBackend{s},
@@ -82,7 +83,7 @@ func (s *Daemon) Local() api.Local {
 		Samples: round.Samples, Machine: own.Machine, Skew: round.Skew, Memory: round.Memory, FullAt: round.FullAt,
 		Connected: n.Cluster.Connected(), Members: membersOf(s.store),
 		Links: linksOf(n.Network), Names: own.Names, Metrics: own.Metrics, Traffic: n.Observer.Totals(), Databases: round.Databases,
-		Pool: round.Pool, FailingRoutes: round.FailingRoutes,
+		Pool: round.Pool, FailingRoutes: round.FailingRoutes, Connections: round.Connections,
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package diff compares two specs, and predicts the effect of a change on a cluster. It is
-// pure. Its results have names and images but no other values, because variables, files,
+// pure. Its results have only the values that filekeys calls public, because variables, files,
 // commands and labels may hold secrets.
 package diff
 
@@ -22,16 +22,20 @@ type Diff struct {
 	Same bool `json:"same,omitempty"`
 	// Project is set if the project's name differs.
 	Project *Pair `json:"project,omitempty"`
-	// Services lists the services that differ, sorted by name.
+	// Services lists the services that differ or are affected, sorted by name.
 	Services []Service `json:"services"`
 	// Settings names the top-level settings that differ.
 	Settings []string `json:"settings,omitempty"`
+	// Values lists the top-level keys of the compose file that differ.
+	Values []Value `json:"values,omitempty"`
 	// Variables and Files name the project's variables and files that differ.
 	Variables []string `json:"variables,omitempty"`
 	Files     []string `json:"files,omitempty"`
 	// Jobs lists the jobs that would run. It and Confirm are set only if From is the
 	// active revision.
 	Jobs []string `json:"jobs,omitempty"`
+	// Resumes is set if the deploy continues the paused release.
+	Resumes bool `json:"resumes,omitempty"`
 	// Confirm is set if the change would be rejected without a confirmation.
 	Confirm  *Confirm `json:"confirm,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
@@ -58,6 +62,8 @@ const (
 	Added   Change = "added"
 	Removed Change = "removed"
 	Changed Change = "changed"
+	// Unchanged is a service whose definition stays, but whose instances or clients are affected.
+	Unchanged Change = "unchanged"
 )
 
 // Service lists the differences in one service.
@@ -72,10 +78,17 @@ type Service struct {
 	Storage Names `json:"storage,omitzero"`
 	// Settings names the other settings that differ.
 	Settings []string `json:"settings,omitempty"`
+	// Values lists the service's keys in the compose file that differ, other than its image and its variables.
+	Values []Value `json:"values,omitempty"`
+	// Started is set for a service that a down has stopped and an up starts. Stopped is set for one that stays stopped.
+	Started bool `json:"started,omitempty"`
+	Stopped bool `json:"stopped,omitempty"`
 	// Instances is set only if the comparison starts from the active revision.
 	Instances *Instances `json:"instances,omitempty"`
 	// Downtime is the reason why the service becomes unavailable, or empty if it does not.
 	Downtime Downtime `json:"downtime,omitempty"`
+	// Dependency names the service that causes the downtime, if that is another.
+	Dependency string `json:"dependency,omitempty"`
 	// LastStart is the duration of the service's most recent start in seconds, which is an
 	// estimate of its downtime. It is omitted if there is no downtime or no record.
 	LastStart float64 `json:"last_start_seconds,omitempty"`
@@ -108,6 +121,9 @@ func Between(from, to state.Spec) (Diff, error) {
 		if differs {
 			d.Services = append(d.Services, s)
 		}
+	}
+	if err := d.addValues(from, to); err != nil {
+		return d, err
 	}
 	from.Services, from.Inputs, to.Services, to.Inputs = nil, nil, nil, nil
 	var err error
@@ -241,7 +257,7 @@ func files(s state.Service) map[string]file {
 		all[f.Path] = file{written: f}
 	}
 	for _, m := range declared(s) {
-		if m.Copy.ID != "" {
+		if m.Copy.ID != "" || m.Edit != "" {
 			all[m.Target] = file{mounted: m}
 		}
 	}
@@ -252,6 +268,7 @@ func storage(s state.Service) map[string]state.Mount {
 	all := map[string]state.Mount{}
 	for _, m := range declared(s) {
 		if m.Copy.ID == "" && m.Type != "tmpfs" {
+			m.Edit = ""
 			all[strings.TrimSpace(m.Place())+" at "+m.Target] = m
 		}
 	}

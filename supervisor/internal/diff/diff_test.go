@@ -109,7 +109,7 @@ func TestDeploy(t *testing.T) {
 			}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			d, err := Deploy(c, edited(c.Spec, tc.want.Name, tc.edit), nil)
+			d, err := Deploy(c, edited(c.Spec, tc.want.Name, tc.edit), Request{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -130,10 +130,10 @@ func TestJobsRunInADeployButNotInARollback(t *testing.T) {
 	c := commit(t, running(t), state.Place{Service: "migrate", Slot: 1, Host: "h1", Revision: "migrate1"})
 	c = commit(t, c, state.Complete{ID: state.InstanceID("migrate", 1, c.Index)})
 	first, second := c.Spec, edited(c.Spec, "db", func(s *state.Service) { s.Container.Image = "postgres:17" })
-	if d, err := Deploy(c, first, nil); err != nil || !d.Same || len(d.Services)+len(d.Jobs) > 0 {
+	if d, err := Deploy(c, first, Request{}); err != nil || !d.Same || len(d.Services)+len(d.Jobs) > 0 {
 		t.Errorf("the same spec: %+v, %v", d, err)
 	}
-	if d, err := Deploy(c, second, nil); err != nil || d.Same || fmt.Sprint(d.Jobs) != "[migrate]" {
+	if d, err := Deploy(c, second, Request{}); err != nil || d.Same || fmt.Sprint(d.Jobs) != "[migrate]" {
 		t.Errorf("a deploy: %+v, %v", d, err)
 	}
 	// The instance of db has not been replaced yet, so a rollback leaves it running.
@@ -183,10 +183,38 @@ func TestDeployAnnouncesMachines(t *testing.T) {
 		"":                             {Min: 2, Max: 2},
 	} {
 		spec.Hash, spec.HostPool = "3", pool
-		d, err := Deploy(c, spec, nil)
+		d, err := Deploy(c, spec, Request{})
 		got := strings.TrimPrefix(strings.Join(d.Warnings, "\n"), "x-supervisor.host_pool: machines will be ")
 		if err != nil || got != want || fmt.Sprint(d.Settings) != "[host_pool]" {
 			t.Errorf("pool %+v: %+v, %v, want the warning %q", pool, d, err, want)
 		}
+	}
+}
+
+func TestValuesAreShownUnlessTheyMayBeSecret(t *testing.T) {
+	c := running(t)
+	source := func(threshold, command, max string) state.Spec {
+		spec := edited(c.Spec, "web", func(s *state.Service) { s.Container.Command = []string{command} })
+		spec.Source = fmt.Sprintf("services: {web: {command: %s, x-autoscale: {max: $MAX, cpu: {scale_out_above: %s}}}}", command, threshold)
+		spec.Inputs = &state.Inputs{Variables: []state.Variable{{Name: "MAX", Value: max}}}
+		return spec
+	}
+	d, err := Between(source("70%", "a", "4"), source("55%", secret, "8"))
+	want := []Value{{Key: "command"}, {"x-autoscale.cpu.scale_out_above", "70%", "55%"}, {"x-autoscale.max", "4", "8"}}
+	if err != nil || len(d.Services) != 1 || !cmp.Equal(d.Services[0].Values, want) {
+		t.Errorf("got %+v, %v", d, err)
+	}
+}
+
+func TestDependentsShareTheDowntime(t *testing.T) {
+	c := running(t)
+	spec := edited(c.Spec, "web", func(s *state.Service) { s.DependsOn = []state.Dependency{{Service: "db", Restart: true}} })
+	c = commit(t, c, state.FinishRollout{Revision: 1}, state.SetSpec{Spec: spec, Base: 1, By: "test"})
+	next := edited(c.Spec, "db", func(s *state.Service) { s.Container.Image = "postgres:16.1" })
+	next.Hash = "3"
+	d, err := Deploy(c, next, Request{})
+	want := Service{Name: "web", Change: Unchanged, Instances: &Instances{Replace: 3}, Downtime: DowntimeDependency, Dependency: "db"}
+	if err != nil || len(d.Services) != 2 || !cmp.Equal(d.Services[1], want) {
+		t.Errorf("got %+v, %v", d, err)
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
+	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -28,6 +28,11 @@ const (
 	DowntimeStopFirst Downtime = "stop_first"
 	DowntimeFixedPort Downtime = "fixed_port"
 	DowntimeRemoved   Downtime = "removed"
+	// DowntimeConnections means that a database has no connections for an additional instance.
+	DowntimeConnections Downtime = "connections"
+	// DowntimeDependency lasts while a dependency restarts, and DowntimeLogin until the service has its new login.
+	DowntimeDependency Downtime = "dependency"
+	DowntimeLogin      Downtime = "login"
 )
 
 // downtime returns the reason why replacing a number of instances leaves none serving.
@@ -55,17 +60,39 @@ func minimum(s state.Service) int {
 	return s.Replicas
 }
 
-// Deploy predicts the effect of deploying a spec with the given confirmation.
-func Deploy(c state.Cluster, spec state.Spec, confirmed *state.Confirmation) (Diff, error) {
+// Request holds what affects a deploy besides its spec.
+type Request struct {
+	Confirmed *state.Confirmation
+	// Up also starts the services that a down has stopped.
+	Up          bool
+	Connections []plan.ConnectionUsage
+}
+
+// Deploy predicts the effect of deploying a spec.
+func Deploy(c state.Cluster, spec state.Spec, r Request) (Diff, error) {
 	spec.Revision = 0
-	d, err := predict(c, spec, state.SetSpec{Spec: spec, Base: c.Spec.Revision, By: "a dry run", Confirm: everything(c, spec)})
-	d.Confirm = unconfirmed(c, spec, confirmed)
+	var cmd state.Command
+	switch paused := c.Rollout.Paused || c.Rollout.Stalled; {
+	case !c.Spec.Same(spec):
+		cmd = state.SetSpec{Spec: spec, Base: c.Spec.Revision, By: dryRun, Confirm: everything(c, spec)}
+	case paused:
+		cmd = state.ResumeRollout{Revision: c.Rollout.Revision, By: dryRun}
+	}
+	d, err := predict(c, spec, cmd, r)
+	_, d.Resumes = cmd.(state.ResumeRollout)
+	d.Confirm = unconfirmed(c, spec, r.Confirmed)
 	return d, err
 }
 
+const dryRun = "a dry run"
+
 // Rollback predicts the effect of rolling back to the spec of a retained revision.
 func Rollback(c state.Cluster, to state.Spec) (Diff, error) {
-	d, err := predict(c, to, state.RollBack{Revision: c.Spec.Revision, To: to.Revision, By: "a dry run", Confirm: everything(c, to)})
+	var cmd state.Command
+	if !c.Spec.Same(to) {
+		cmd = state.RollBack{Revision: c.Spec.Revision, To: to.Revision, By: dryRun, Confirm: everything(c, to)}
+	}
+	d, err := predict(c, to, cmd, Request{})
 	d.Confirm = unconfirmed(c, to, nil)
 	return d, err
 }
@@ -83,28 +110,37 @@ func everything(c state.Cluster, spec state.Spec) *state.Confirmation {
 }
 
 // predict applies a command to a copy of the state, so that the counts follow the same
-// rules as the real change.
-func predict(c state.Cluster, spec state.Spec, cmd state.Command) (Diff, error) {
+// rules as the real change. The command may be nil.
+func predict(c state.Cluster, spec state.Spec, cmd state.Command, r Request) (Diff, error) {
 	d, err := Between(c.Spec, spec)
-	if err != nil || d.Same {
-		return d, err
+	next := c
+	if err == nil && cmd != nil {
+		next, err = applied(next, cmd)
 	}
-	next, rejected := state.Apply(c.Main(), c.Index+1, state.Proposal{At: c.Time, Commands: []state.Command{c.Scoped(cmd)}})
-	if err := errors.Join(rejected...); err != nil {
-		return d, err
+	var started []string
+	if r.Up {
+		started = next.Down()
 	}
-	next = next.In(c.Scope())
-	for n := range d.Services {
-		d.Services[n].count(c, next)
-	}
-	for _, name := range slices.Sorted(maps.Keys(next.Spec.Services)) {
-		if scale, _ := next.Scales.Get(name); next.Spec.Services[name].Once() && next.Rollout.Of(name) && !next.Completed(name) && scale.Wanted() > 0 {
-			d.Jobs = append(d.Jobs, name)
+	for _, name := range started {
+		if err == nil {
+			next, err = applied(next, state.StartService{Service: name, By: dryRun})
 		}
 	}
+	if err != nil || (cmd == nil && len(started) == 0) {
+		return d, err
+	}
+	step{before: c, after: next, started: started, connections: r.Connections}.addTo(&d)
 	d.Warnings = append(state.PasswordWarnings(c.Spec, next.Spec), next.RetentionWarnings(c.Spec, next.Time)...)
 	d.Warnings = slices.Concat(d.Warnings, state.ProtectionWarnings(c.Spec, next.Spec), c.DomainWarnings(next.Spec), PoolWarnings(c, next.Spec))
+	if c.Canary.Active() && !next.Canary.Active() {
+		d.Warnings = append(d.Warnings, "this aborts the canary, whose instances stop")
+	}
 	return d, nil
+}
+
+func applied(c state.Cluster, cmd state.Command) (state.Cluster, error) {
+	next, rejected := state.Apply(c.Main(), c.Index+1, state.Proposal{At: c.Time, Commands: []state.Command{c.Scoped(cmd)}})
+	return next.In(c.Scope()), errors.Join(rejected...)
 }
 
 // PoolWarnings announces the machines that the change to a spec orders or deletes, or may lose track of.
@@ -127,58 +163,4 @@ func PoolWarnings(c state.Cluster, next state.Spec) (warnings []string) {
 		return append(warnings, fmt.Sprintf("x-supervisor.host_pool: machines will be created and billed (%d to %d)", machines, now.Min))
 	}
 	return warnings
-}
-
-// count sets the effect of the step from c to next on a service's instances.
-func (s *Service) count(c, next state.Cluster) {
-	now := next.Spec.Services[s.Name]
-	if now.Job != nil {
-		return
-	}
-	var n Instances
-	running := 0
-	serving := 0
-	for i := range c.Replicas(s.Name) {
-		if !i.Active() {
-			continue
-		}
-		running++
-		if i.Phase == state.Ready {
-			serving++
-		}
-		switch was, known := c.Definition(s.Name, i.Revision); {
-		case i.Revision == now.Hash:
-		case known && i.Phase == state.Ready && !i.IsAdopted() && state.OnlyLimits(was, now):
-			n.Resize++
-		default:
-			n.Replace++
-		}
-	}
-	scale, _ := next.Scales.Get(s.Name)
-	wanted := scale.Wanted()
-	n.Start = max(0, wanted-running)
-	n.Stop = max(0, running-wanted)
-	n.Replace = min(n.Replace, wanted)
-	n.Resize = min(n.Resize, wanted-n.Replace)
-	s.Instances = &n
-	s.Downtime = ""
-	switch {
-	case serving == 0:
-	case s.Change == Removed:
-		s.Downtime = DowntimeRemoved
-	case n.Replace == min(running, wanted):
-		if s.Downtime = downtime(now, n.Replace); s.Downtime != "" {
-			s.LastStart = lastStart(c, s.Name)
-		}
-	}
-}
-
-// lastStart returns the seconds that a service's newest instance took to become ready, or 0.
-func lastStart(c state.Cluster, service string) (seconds float64) {
-	for e := range c.Events.Values() {
-		if e.Kind == state.EventInstanceReady && e.Service == service && e.Reason == "" {
-			seconds = e.Duration.Seconds()
-		}
-	}
-	return seconds
 }

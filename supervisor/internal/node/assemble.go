@@ -19,6 +19,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/containers/owners"
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/frontpage"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/gauge"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/publish"
@@ -80,6 +81,7 @@ type Node struct {
 	Waker      *wake.Waker
 	gauge      *gauge.Gauge
 	imageFiles *copier.Copier
+	visit      frontpage.Visitor
 	requests   *longRequests
 	Notifier   *notify.Sender
 	history    *history.Recorder
@@ -188,6 +190,7 @@ func (n *Node) assembleLeader(p Parts) {
 		Host: p.Self.Name, Cluster: n.Cluster, Log: proposer, Telemetry: n.Collector, Databases: n.board.All,
 		Peers: p.Peers, Journal: p.Journal, HandOver: p.Log.HandOver, Grace: p.Grace, Logger: p.Logger.With("part", "leader"),
 	}
+	o.FrontPages = n.assembleFrontPages(p)
 	if n.frames = n.newFrameCopier(p); n.frames != nil {
 		o.Inherit = n.frames.HandOver
 		n.Loops.Frames = n.frames.Run

@@ -52,6 +52,7 @@ func (l Loops) everyHost() []follow.Loop {
 func (l Loops) leader() []follow.Loop {
 	return []follow.Loop{
 		{Name: "planner", Needs: follow.Leader, Run: l.Planner, Alone: true},
+		{Name: "front pages", Needs: follow.Leader, Run: l.FrontPages},
 		{Name: "memory forecast", Needs: follow.Leader, Run: l.MemoryForecast},
 		{Name: "daily forecast", Needs: follow.Leader, Run: l.DailyForecast},
 		{Name: "scaling preview", Needs: follow.Leader, Run: l.ScalingPreview},
@@ -130,6 +131,7 @@ type Loops struct {
 	Maintenance  follow.Step
 
 	Planner           follow.Func
+	FrontPages        follow.Func
 	MemoryForecast    follow.Func
 	DailyForecast     follow.Func
 	ScalingPreview    follow.Func

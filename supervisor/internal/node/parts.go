@@ -22,6 +22,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/instances"
 	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/avoid"
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/frontpage"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/wake"
@@ -117,6 +118,8 @@ type Parts struct {
 	Balance agent.LoadBalancer
 	Prober  agent.Prober
 	Sampler Sampler
+	// Visit is nil if no front page is requested.
+	Visit frontpage.Visitor
 	// Access returns what nginx has logged since the last call, by instance
 	// address. It is nil if there is no access log.
 	Access      func() (map[string]accesslog.Counts, error)
