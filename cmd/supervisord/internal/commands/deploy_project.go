@@ -19,7 +19,7 @@ import (
 
 func (f *deployFlags) registerOverrides(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.overrides, "override", nil, "compose `FILE` to merge over the first, as with a second -f of docker compose; can be repeated")
-	c.Flags().StringArrayVar(&f.overwrite, "overwrite", nil, "deploy your copy of the variable, file or directory `NAME`, even if the cluster's is newer; can be repeated")
+	c.Flags().StringArrayVar(&f.overwrite, "overwrite", nil, "deploy your copy of the variable, file, directory or compose key `NAME`, even if the cluster's is newer; can be repeated")
 }
 
 // collect reads the variables and files that the compose file uses. It returns nil if there

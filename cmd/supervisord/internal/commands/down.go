@@ -24,7 +24,7 @@ func Down(e cli.Env) *cobra.Command {
 		Long: `down stops every service of one project, like "supervisord stop". Their sites
 return 503. Volumes, backups, the compose file and the daemon are not affected.
 It lists the services and asks for confirmation first. Run "supervisord up" to
-start everything again.
+start them again. A service that was already stopped stays stopped then.
 
 A host pool scales in to its min, which your provider continues to bill. To
 delete all of its machines, remove x-supervisor.host_pool and deploy.`,
@@ -84,9 +84,9 @@ func down(ctx context.Context, client *api.Client, w *progress.Watch, yes bool) 
 		if len(volumes) > 0 {
 			text += "These volumes are kept: " + strings.Join(volumes, ", ") + ".\n"
 		}
-		if err := w.Confirm(text + "Run supervisord up to start everything again."); err != nil {
+		if err := w.Confirm(text + "Run supervisord up to start them again."); err != nil {
 			return err
 		}
 	}
-	return w.Operate(ctx, client, api.Stop, names)
+	return w.Operate(ctx, client.ForDown(), api.Stop, names)
 }

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -18,7 +19,8 @@ func diffRevisions(e cli.Env) *cobra.Command {
 		Use:   "diff FROM TO",
 		Short: "Show what differs between two revisions",
 		Long: `diff shows the images, storage and settings that differ between two revisions, and
-the names of the variables and files that differ. It never prints their values.
+the names of the variables and files that differ. It prints no value that may be
+a secret.
 
 If FROM is the active revision, diff also shows what a rollback to TO would do to
 the running instances.`,
@@ -52,6 +54,9 @@ the running instances.`,
 
 // preview prints what a deploy would change. It fails if the deploy would be rejected.
 func (f *deployFlags) preview(ctx context.Context, client *api.Client, d api.Deploy) error {
+	if f.up {
+		client = client.ForUp()
+	}
 	diff, err := client.WithProjectOptions(f.projectOptions()).DryRun(ctx, d)
 	if err != nil {
 		return err
@@ -61,8 +66,12 @@ func (f *deployFlags) preview(ctx context.Context, client *api.Client, d api.Dep
 		fmt.Fprintln(f.Err, "warning:", f.ScopeHints(w))
 	}
 	err = (&cli.Printer{Env: f.Env, JSON: f.JSON}).Print(diff, func(s console.Screen) {
-		if diff.Same {
+		if diff.Resumes {
+			s.Printf("revision %d is paused, and continues\n", diff.From)
+		} else if diff.Same {
 			s.Printf("nothing to deploy: revision %d is up to date\n", diff.From)
+		}
+		if diff.Same && !diff.Resumes && len(diff.Services) == 0 {
 			return
 		}
 		printDiff(s, diff)
@@ -85,12 +94,12 @@ func printDiff(s console.Screen, d api.Diff) {
 	}
 	rows.add("variables", strings.Join(d.Variables, ", "), console.Plain)
 	rows.add("files", strings.Join(d.Files, ", "), console.Plain)
-	rows.add("settings", strings.Join(d.Settings, ", "), console.Plain)
+	rows.addSettings(d.Settings, d.Values)
 	switch {
 	case len(rows) > 0:
 		s.Printf("the project: changed\n")
 		s.Table(rows)
-	case len(d.Services) == 0:
+	case len(d.Services) == 0 && !d.Same:
 		s.Printf("only the text of the compose file differs\n")
 	}
 	if len(d.Jobs) > 0 {
@@ -107,6 +116,18 @@ func (rows *diffRows) add(name, value string, as console.Style) {
 	}
 }
 
+// addSettings adds a row with the settings that differ, and one for each key of the compose file.
+func (rows *diffRows) addSettings(settings []string, values []api.ValueDiff) {
+	rows.add("settings", strings.Join(settings, ", "), console.Plain)
+	for _, v := range values {
+		change := "changes"
+		if v.From != "" || v.To != "" {
+			change = cmp.Or(v.From, "unset") + " -> " + cmp.Or(v.To, "unset")
+		}
+		rows.add(v.Key, change, console.Plain)
+	}
+}
+
 func serviceDiffRows(s api.ServiceDiff) (rows diffRows) {
 	switch i := s.Image; {
 	case i == nil:
@@ -118,7 +139,12 @@ func serviceDiffRows(s api.ServiceDiff) (rows diffRows) {
 	rows.add("variables", changedNames(s.Variables), console.Plain)
 	rows.add("files", changedNames(s.Files), console.Plain)
 	rows.add("storage", changedNames(s.Storage), console.Warn)
-	rows.add("settings", strings.Join(s.Settings, ", "), console.Plain)
+	rows.addSettings(s.Settings, s.Values)
+	if s.Started {
+		rows.add("state", "starts after the down", console.Plain)
+	} else if s.Stopped {
+		rows.add("state", "stays stopped", console.Warn)
+	}
 	if i := s.Instances; i != nil {
 		var parts []string
 		for n, count := range []int{i.Start, i.Replace, i.Resize, i.Stop} {
@@ -152,6 +178,12 @@ func downtimeText(s api.ServiceDiff) string {
 		return ""
 	case "removed":
 		return "permanent, because it is removed"
+	case "dependency":
+		return "while " + s.Dependency + " restarts"
+	case "login":
+		return "from the restart of " + s.Dependency + " until it is replaced, because its login changes"
+	case "connections":
+		text += ", because " + s.Dependency + " has no connections for a second instance"
 	case "stateful":
 		text += ", because it is stateful"
 	case "stop_first":

@@ -1,12 +1,8 @@
 package commands
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -19,23 +15,21 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/systemd"
 )
 
-// defaultFile is the default compose file of up.
+// defaultFile is the default compose file of up and deploy.
 const defaultFile = "docker-compose.prod.yml"
 
 // Up returns the up command.
 func Up(e cli.Env) *cobra.Command {
-	f := &deployFlags{Watch: &progress.Watch{Env: e}}
-	var restore restoreFlags
+	f := &deployFlags{Watch: &progress.Watch{Env: e}, up: true}
 	c := &cobra.Command{
 		Use:   "up",
-		Short: "Deploy a compose file, start stopped services and print their URLs",
-		Long: `up validates a compose file, deploys it with its variables and files like
-"supervisord deploy -f", starts stopped services, waits until every service is
-ready, and prints the URLs of the sites.
-Without -f, it uses ` + defaultFile + ` in the current directory.
+		Short: "Deploy a compose file, undo a down and print the URLs",
+		Long: `up is "supervisord deploy -f ` + defaultFile + `", with the same flags, and also
+starts the services that "supervisord down" has stopped. A service that was stopped
+by name stays stopped. The exit code is 0 once every other service is ready, and its
+site serves pages and has its certificates.
 
 If supervisord is installed on this host but has no compose file yet, up starts the
 daemon first. Otherwise the daemon must already be running.
@@ -54,101 +48,46 @@ LOCATION is a backup target, or TARGET/CLUSTER if several clusters wrote there.`
   supervisord up --project staging --env-file .env.staging
   supervisord up --project pr-12 --build
   supervisord up --restore-from s3://bucket/prod --signed-by KEY`,
-		Args: cli.Want(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			source, err := restore.source(cmd)
-			if err != nil {
-				return err
-			}
-			var spec *state.Spec
-			request := func(ctx context.Context) (d api.Deploy, err error) {
-				d, spec, err = f.upRequest(ctx)
-				d.Restore = source
-				return d, err
-			}
-			return f.withRequest(cmd.Context(), request, func(client *api.Client, d api.Deploy) error { return f.up(cmd.Context(), client, d, spec) })
-		},
 	}
-	c.Flags().StringVarP(&f.file, "file", "f", defaultFile, fileUsage)
-	f.registerOverrides(c)
-	c.Flags().BoolVar(&f.build, "build", false, "build images before deploying")
-	c.Flags().BoolVar(&f.noCache, "no-cache", false, "with --build, build without the cache")
-	c.Flags().BoolVar(&f.noBackup, "no-backup", false, "skip the backups before the release")
-	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what the deploy would change, without secret values, and change nothing")
-	f.registerAcceptErrors(c)
-	f.registerProjectOptions(c)
-	f.confirm.register(c)
-	restore.register(c)
-	f.Register(c)
-	c.MarkFlagsMutuallyExclusive("dry-run", "restore-from")
-	cli.GroupFlags(c, "Side project flags", "env-file", "expire", "idle", "share-secrets")
-	cli.GroupFlags(c, "Restore flags", "restore-from", "signed-by", "trust")
-	cli.GroupFlags(c, "Flags that override safety checks", "accept-errors", "change-storage", "no-backup", "no-version-check", "overwrite", "replace-project")
-	cli.GroupFlags(c, "Output and waiting flags", "detach", "json", "timeout")
-	return c
+	return f.register(c, defaultFile)
 }
 
-// upRequest returns the deploy request and the spec as parsed here. The spec is nil if the
-// project may be valid only with the cluster's files and variables.
-func (f *deployFlags) upRequest(ctx context.Context) (d api.Deploy, spec *state.Spec, err error) {
-	if _, err := os.Stat(f.file); f.file != "-" && errors.Is(err, fs.ErrNotExist) {
-		return d, nil, cli.Usage(fmt.Errorf("%s not found: specify a file with -f, or create one with supervisord new", f.file))
-	}
-	// The request reads standard input again.
-	var read bytes.Buffer
-	project, invalid := loadProject(ctx, io.TeeReader(f.In, &read), f.file, f.composeOptions())
-	if f.file == "-" {
-		f.In = &read
-	}
-	d, err = f.request(ctx)
-	switch {
-	case invalid == nil:
-		return d, &project.Spec, err
-	case err != nil || !d.Project.Incomplete:
-		return d, nil, cli.Invalid(invalid)
-	}
-	f.invalid = invalid
-	return d, nil, nil
-}
-
-func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, spec *state.Spec) error {
-	err := f.ensureDaemon(ctx, client)
-	if stopped, ok := errors.AsType[*noDaemonError](err); ok && stopped.installed && d.Restore != nil {
-		return cli.Refused("the daemon is not running, and would start "+systemd.DefaultConfig+" without its data",
-			"move the project's files to another directory, and run this command there")
-	} else if err != nil {
-		return err
-	}
-	if err := f.prepareImages(ctx, client, d.Images); err != nil {
-		return err
-	}
-	if f.dryRun {
-		return f.preview(ctx, client, d)
-	}
-	if err := f.deploy(ctx, client, d); err != nil {
-		return err
-	}
-	stopped, err := stoppedOf(ctx, client)
+// undoDown starts the services that a down has stopped if the command is up, and names those that stay stopped.
+func (f *deployFlags) undoDown(ctx context.Context, client *api.Client) error {
+	all, err := client.Services(ctx)
 	if err != nil {
 		return err
 	}
-	if len(stopped) > 0 {
-		start := *f.Watch
-		if f.JSON {
-			// The JSON output is the release, so print this progress to stderr.
-			start.JSON = false
-			start.Out = f.Err
-		}
-		if err := start.Operate(ctx, client, api.Start, stopped); err != nil {
-			return err
+	rests := map[string]*state.Rest{}
+	for _, s := range all.Services {
+		rests[s.Name] = s.Stopped
+	}
+	down := state.DownOf(rests)
+	for _, s := range all.Services {
+		if s.Stopped != nil && !slices.Contains(down, s.Name) {
+			note := fmt.Sprintf("%[1]s stays stopped, because %[2]s has stopped it; to start it, run supervisord start %[1]s", s.Name, s.Stopped.By)
+			fmt.Fprintln(f.Err, f.ScopeHints(console.Printable(note)))
 		}
 	}
-	if err := f.AwaitPreview(ctx, client); err != nil {
-		return err
-	}
-	if f.JSON || f.Detach || spec == nil {
+	if len(down) == 0 {
 		return nil
 	}
+	if !f.up {
+		fmt.Fprintln(f.Err, f.ScopeHints("the project stays down; to start it, run supervisord up"))
+		return nil
+	}
+	// AwaitProject waits for the services, and gives up on one that cannot start.
+	for _, name := range down {
+		if _, err := api.Operate(ctx, client, api.Start, name, f.User()); err != nil {
+			return fmt.Errorf("start %s: %w", name, err)
+		}
+	}
+	fmt.Fprintf(f.Err, "starting %s\n", strings.Join(down, ", "))
+	return nil
+}
+
+// printSites prints the URLs of a spec's sites.
+func (f *deployFlags) printSites(ctx context.Context, client *api.Client, spec state.Spec) error {
 	if client.Project() != "" {
 		status, err := client.Status(ctx)
 		if err != nil {
@@ -160,24 +99,12 @@ func (f *deployFlags) up(ctx context.Context, client *api.Client, d api.Deploy, 
 		}
 		f.Screen().Printf("project %s%s\n", projectLine(status.Spec), projectSettings(status.Project, status.At))
 	}
-	sites := sitesOf(*spec, f.To.Hostname())
-	if len(sites) == 0 {
+	if sites := sitesOf(spec, f.To.Hostname()); len(sites) > 0 {
+		f.Screen().Table(append([][]console.Cell{console.Cells("SERVICE", "ADDRESS")}, sites...))
+	} else {
 		f.Screen().Printf("no service has a site; add x-ingress to publish one\n")
-		return nil
 	}
-	f.Screen().Table(append([][]console.Cell{console.Cells("SERVICE", "ADDRESS")}, sites...))
-	return f.ReportCertificates(ctx, client, *spec)
-}
-
-// stoppedOf returns the services that an operator has stopped.
-func stoppedOf(ctx context.Context, client *api.Client) (names []string, err error) {
-	all, err := client.Services(ctx)
-	for _, s := range all.Services {
-		if s.Stopped != nil {
-			names = append(names, s.Name)
-		}
-	}
-	return names, err
+	return nil
 }
 
 // portOf returns ":PORT" for the first listen address, or "" if it has the usual port.

@@ -19,7 +19,7 @@ import (
 const firstStartTimeout = time.Minute
 
 // isFirstStart reports whether the service is installed on this host but has no
-// compose file yet, in which case up must start it.
+// compose file yet, in which case a deploy must start it.
 func (f *deployFlags) isFirstStart() bool {
 	_, err := os.Stat(systemd.DefaultConfig)
 	return f.To.Local() && os.Geteuid() == 0 && installed() && errors.Is(err, fs.ErrNotExist)
@@ -27,17 +27,20 @@ func (f *deployFlags) isFirstStart() bool {
 
 // ensureDaemon returns an error unless the daemon responds. It starts a daemon that has
 // never had a compose file.
-func (f *deployFlags) ensureDaemon(ctx context.Context, client *api.Client) error {
+func (f *deployFlags) ensureDaemon(ctx context.Context, client *api.Client, d api.Deploy) error {
 	_, err := client.Liveness(ctx)
 	switch {
 	case err != nil && f.To.Remote():
 		return err
 	case !errors.Is(err, api.ErrUnreachable):
 		return nil
-	case f.isFirstStart() && !f.dryRun:
+	case f.isFirstStart() && d.Text != "" && !f.dryRun && !f.rehearse:
 		return f.begin(ctx, client)
 	case f.invalid != nil:
 		return cli.Invalid(f.invalid)
+	case installed() && d.Restore != nil:
+		return cli.Refused("the daemon is not running, and would start "+systemd.DefaultConfig+" without its data",
+			"move the project's files to another directory, and run this command there")
 	}
 	return &noDaemonError{err, installed()}
 }

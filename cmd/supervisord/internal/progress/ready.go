@@ -9,9 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/internal/suggest"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -108,42 +106,6 @@ func (w *Task) awaitJobs(ctx context.Context, client *api.Client, jobs []string)
 		}
 	}
 	return nil
-}
-
-// AwaitPreview waits until the services of a preview have started, and returns an error if one is down,
-// has failed, or has fallen asleep after a failed start. It does nothing for other projects.
-func (w *Watch) AwaitPreview(ctx context.Context, client *api.Client) error {
-	if w.Detach || client.Project() == "" {
-		return nil
-	}
-	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
-	defer cancel()
-	for {
-		all, err := client.Services(ctx)
-		if err != nil {
-			return fmt.Errorf("check the services of %s: %w", client.Project(), err)
-		}
-		starting := ""
-		for _, s := range all.Services {
-			switch {
-			case !s.Preview, s.Job != nil && s.Job.Again:
-			case s.State == api.ServiceAsleep && s.Sleep != nil && s.Sleep.Failed:
-				restart := suggest.Command{Project: client.Project(), Args: "restart " + s.Name}
-				return fmt.Errorf("%s fell asleep after a failed start; to try again, run %s", s.Name, restart)
-			case s.State == api.ServiceDown, s.State == api.ServiceFailed:
-				status := suggest.Command{Project: client.Project(), Args: "status"}
-				return fmt.Errorf("%s is not ready: %s; run %s", s.Name, notReadyReason(s), status)
-			case s.State == api.ServiceStarting:
-				starting = s.Name
-			}
-		}
-		if starting == "" {
-			return nil
-		}
-		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
-			return w.unfinished(starting, err, "supervisord status")
-		}
-	}
 }
 
 func notReadyReason(s api.Service) string {

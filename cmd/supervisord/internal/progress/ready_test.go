@@ -66,20 +66,3 @@ func TestRestoreWaitsForMigrations(t *testing.T) {
 		}
 	}
 }
-
-func TestAwaitPreview(t *testing.T) {
-	for service, failure := range map[string]string{
-		`"preview": true, "state": "healthy"`:                        "<nil>",
-		`"preview": true, "state": "asleep", "sleep": {}`:            "<nil>",
-		`"preview": true, "state": "failed", "job": {"again": true}`: "<nil>",
-		`"state": "down"`: "<nil>",
-		`"preview": true, "state": "down", "pending": "a has no memory"`: "a has no memory",
-		`"preview": true, "state": "failed", "job": {}`:                  "is not ready",
-		`"preview": true, "state": "asleep", "sleep": {"failed": true}`:  "after a failed start",
-	} {
-		client := clientOf(t, `{"services": [{"name": "pr-1.web", "preview": true, "state": "starting"}]}`, `{"services": [{`+service+`}]}`)
-		if err := (&Watch{}).AwaitPreview(t.Context(), client); !strings.Contains(fmt.Sprint(err), failure) {
-			t.Errorf("%s: got %v, want %s", service, err, failure)
-		}
-	}
-}
