@@ -54,7 +54,7 @@ func unreached() map[string]string {
 	return all
 }
 
-// reachable returns every command kind, and "pass NAME" for every pass that proposes commands.
+// reachable returns every command kind, "pass NAME" for every pass that proposes commands, and the checks of deploys.
 func reachable(t *testing.T) (names []string) {
 	source, err := os.ReadFile("../../state/command_table.go")
 	if err != nil {
@@ -71,7 +71,7 @@ func reachable(t *testing.T) (names []string) {
 			names = append(names, "pass "+p.Name)
 		}
 	}
-	return names
+	return append(names, "dry run", "exit code")
 }
 
 // checkCoverage fails if the seeds never use a command kind or a planner pass.

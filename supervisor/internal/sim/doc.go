@@ -27,10 +27,12 @@
 //	  model_net           the network
 //	  model_programs      the applications and their flaws
 //	  model_clients       the requests
+//	  model_cli           the calls of deploy, up and down
 //	  model_data          the contents of storage
 //	check_*               the invariants
 //	  check_commits       the checks of every commit
 //	  check_engine        the checks of every engine action
+//	  check_deploys       the checks of dry runs and exit codes
 //	  check_safety        what must never happen
 //	  check_liveness      what must happen within a time limit
 //	  check_coverage      the commands and passes that the seeds must reach

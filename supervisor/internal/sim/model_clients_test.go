@@ -120,7 +120,7 @@ func (w *world) serveClients(c state.Cluster) {
 			demand[i.Service] += sum(b.arrivals) * b.cost()
 			capacity[i.Service] += cores
 		}
-		w.serve(b, cores, w.lacksDatabase(c, b.definition) || w.predates(b.definition, renaming) || w.hasBrokenBackend(b.definition))
+		w.serve(b, cores, w.failsEveryRequest(c, b))
 	}
 	for name := range demand {
 		if demand[name] > 0.85*capacity[name] {
@@ -156,6 +156,12 @@ func (w *world) route(m *machine, site lbconfig.Site, rate float64, at map[strin
 			b.arrivals[m] += rate * float64(max(1, server.Weight)) / float64(total)
 		}
 	}
+}
+
+// failsEveryRequest reports whether a container responds to every request with an error.
+func (w *world) failsEveryRequest(c state.Cluster, b *box) bool {
+	s := b.definition
+	return b.sick || flawOf(s) == servesNoPages || w.lacksDatabase(c, s) || w.predates(s, renaming) || w.hasBrokenBackend(s)
 }
 
 // lacksDatabase reports whether a service depends on a database that does not respond.
@@ -197,7 +203,7 @@ func (w *world) serve(b *box, cores float64, failing bool) {
 	busy := min(0.9, b.cores/cores)
 	took := work + cost*busy/(2*(1-busy)) + b.queue/capacity
 	failed := 0.0
-	if failing || b.sick {
+	if failing {
 		failed = 1
 	} else if flawOf(b.definition) == returnsErrors {
 		failed = 0.5

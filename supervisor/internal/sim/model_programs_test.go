@@ -22,6 +22,8 @@ const (
 	neverReady flaw = "mute"
 	// returnsErrors passes its health check and fails half of all requests.
 	returnsErrors flaw = "errors"
+	// servesNoPages passes its health check and fails all requests.
+	servesNoPages flaw = "blank"
 	// needsCPU takes three times the CPU for each request.
 	needsCPU flaw = "heavy"
 	// needsMemory is killed unless its limit is at least hungryMemory.
@@ -44,7 +46,7 @@ func flawOf(s state.Service) flaw {
 		shows = isChecked(s) || (s.Scheduled() && s.Job.Timeout > 0)
 	case returnsErrors:
 		shows = s.Ingress != nil || len(s.Container.Expose) > 0
-	case needsCPU, breaksRoute:
+	case needsCPU, breaksRoute, servesNoPages:
 		shows = s.Ingress != nil
 	case needsMemory:
 		shows = s.Container.Resources.MemoryLimit > 0 && s.Container.Resources.MemoryLimit < hungryMemory
@@ -58,7 +60,7 @@ func flawOf(s state.Service) flaw {
 // staysUp reports whether the instances of a definition become ready and keep running.
 func staysUp(s state.Service) bool {
 	f := flawOf(s)
-	return f == "" || f == returnsErrors || f == needsCPU || f == breaksRoute
+	return f == "" || f == returnsErrors || f == needsCPU || f == breaksRoute || f == servesNoPages
 }
 
 // isChecked reports whether a service has a health check.

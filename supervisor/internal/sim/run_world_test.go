@@ -65,6 +65,8 @@ type world struct {
 	idled     time.Duration
 	// hurried is the last revision for which the run has skipped a wait.
 	hurried uint64
+	// deployRun is the latest deploy until it has been checked, or nil.
+	deployRun *deployRun
 	// reached is the set of command kinds and planner passes that the run has used.
 	reached map[string]bool
 	events  []state.Event
@@ -139,7 +141,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	maps.Copy(w.actions, w.timeActions())
 	features := append(allFeatures(), feature{attach: attachSideProjects}, feature{attach: attachSleep}, feature{attach: attachMaintenance})
 	features = append(features, feature{attach: attachWork}, feature{attach: attachHooks})
-	features = append(features, feature{attach: attachLinks})
+	features = append(features, feature{attach: attachLinks}, feature{attach: attachDeploys})
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}

@@ -177,7 +177,8 @@ func generate(seed uint64, forced []string) scenario {
 	sc = withCalls(sc, *g, slices.Contains(forced, "calls"))
 	sc = withRehearsal(sc, *g, slices.Contains(forced, "rehearsals"))
 	sc = withHooks(sc, *g, slices.Contains(forced, "hooks"))
-	return withDomains(sc, *g, slices.Contains(forced, "domains"))
+	sc = withDomains(sc, *g, slices.Contains(forced, "domains"))
+	return withUp(sc, *g, slices.Contains(forced, "up"))
 }
 
 // withOutgrownService ends some scenarios that are short of memory with an edit that does not fit. Unlike a

@@ -121,11 +121,16 @@ func (w *world) deployIn(ctx context.Context, st step, share float64) {
 	w.locked(func() { w.deploying++ })
 	defer w.locked(func() { w.deploying-- })
 	began := time.Now()
-	_, err := p.node.Releases.In(target).Deploy(ctx, d)
+	sent := func(uint64, error) {}
+	if st.project == "" && share == 0 {
+		sent = w.beginDeploy(p.node, d, st.action == "up")
+	}
+	done, err := p.node.Releases.In(target).Deploy(ctx, d)
 	if e, ok := errors.AsType[*state.UnconfirmedError](err); ok && st.n == 1 {
 		d.Confirm = confirmationOf(e)
-		_, err = p.node.Releases.In(target).Deploy(ctx, d)
+		done, err = p.node.Releases.In(target).Deploy(ctx, d)
 	}
+	sent(done.Revision, err)
 	if err != nil {
 		w.tracef("rejected: %v", err)
 		w.checkRejection(st.project, began, err)
