@@ -19,12 +19,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
-// The limits of one copy.
-const (
-	maxBytes   = 1 << 30
-	maxEntries = 100_000
-)
-
 // Put stores a copy from a tar archive of its directory. Files that the copy with the ID base also has take no
 // space. The error is an imagefiles.InvalidError if the archive is at fault.
 func (s Store) Put(site string, k imagefiles.Copy, base string, archive io.Reader) error {
@@ -69,41 +63,39 @@ type unpacker struct {
 	links  []state.ImageLink
 }
 
+// unpack writes the first entries directly. Creating a file is slow, so it spools the rest to check the limits first.
 func (u *unpacker) unpack(archive *tar.Reader) error {
-	size := int64(0)
-	for range maxEntries {
-		h, err := archive.Next()
+	entries := &checkedArchive{Reader: archive}
+	for entries.count < directEntries {
+		h, err := entries.Next()
 		if err == io.EOF {
 			return nil
 		}
-		if err != nil {
-			return fmt.Errorf("read the image: %w", err)
-		}
-		name := path.Clean(h.Name)
-		// Files that nginx would deny stay off the host.
-		if !filepath.IsLocal(name) || imagefiles.IsHidden(name) {
-			continue
-		}
-		if h.Typeflag == tar.TypeSymlink {
-			u.links = append(u.links, state.ImageLink{Name: name, Target: h.Linkname, Dangling: h.PAXRecords[imagefiles.DanglingRecord] != ""})
-		}
-		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeLink {
-			continue
-		}
-		if h.Size > maxBytes-size {
-			return imagefiles.InvalidError("the files exceed the limit of " + diskspace.Format(maxBytes))
-		}
-		size += h.Size
-		if h.Typeflag == tar.TypeLink {
-			err = u.addLink(path.Clean(h.Linkname), name)
-		} else {
-			err = u.addFile(name, h.Size, archive)
+		if err == nil {
+			err = u.add(h, archive)
 		}
 		if err != nil {
-			return fmt.Errorf("write %q: %w", name, err)
+			return err
 		}
 	}
-	return imagefiles.InvalidError(fmt.Sprintf("the directory exceeds the limit of %d entries", maxEntries))
+	return u.unpackSpooled(entries)
+}
+
+// add writes an entry that checkedArchive has returned.
+func (u *unpacker) add(h *tar.Header, content io.Reader) (err error) {
+	name := path.Clean(h.Name)
+	switch h.Typeflag {
+	case tar.TypeSymlink:
+		u.links = append(u.links, state.ImageLink{Name: name, Target: h.Linkname, Dangling: h.PAXRecords[imagefiles.DanglingRecord] != ""})
+	case tar.TypeLink:
+		err = u.addLink(path.Clean(h.Linkname), name)
+	default:
+		err = u.addFile(name, h.Size, content)
+	}
+	if err != nil {
+		return fmt.Errorf("write %q: %w", name, err)
+	}
+	return nil
 }
 
 func (u *unpacker) recordLinks() error {
