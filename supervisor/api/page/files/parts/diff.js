@@ -59,7 +59,13 @@ const downtime = {
   stop_first: "Unavailable while its instances restart, because it updates stop-first",
   fixed_port: "Unavailable while its instances restart, because it has a fixed port or address",
   removed: "Unavailable, because it is removed",
+  connections: "Unavailable while its instance restarts, because DEPENDENCY has no connections for a second one",
+  dependency: "Unavailable while DEPENDENCY restarts",
+  login: "Unavailable from the restart of DEPENDENCY until it is replaced, because its login changes",
 };
+
+/** @param {api.DiffValue[] | undefined} values */
+const valueFacts = (values) => (values ?? []).map((v) => [v.key, v.from || v.to ? `${v.from ?? "unset"} → ${v.to ?? "unset"}` : "changes"]);
 
 const names = (change) => change && Object.entries(change).filter(([, all]) => all?.length).map(([how, all]) => `${how} ${all.join(", ")}`).join("; ");
 
@@ -73,8 +79,9 @@ const ServiceChange = ({ change: s }) => html`
       ["Files", names(s.files)],
       ["Storage", names(s.storage)],
       ["Settings", s.settings?.join(", ")],
+      ...valueFacts(s.values),
       ["Instances", s.instances && Object.entries(s.instances).filter(([, n]) => n > 0).map(([what, n]) => `${what} ${format.integer(n)}`).join(", ")],
-      ["Downtime", s.downtime && html`<span class="warn">${downtime[s.downtime] ?? s.downtime}</span>`],
+      ["Downtime", s.downtime && html`<span class="warn">${downtime[s.downtime]?.replace("DEPENDENCY", s.dependency ?? "") ?? s.downtime}</span>`],
     ]} />
   </div>`;
 
@@ -83,6 +90,7 @@ function Summary({ diff }) {
   const project = [
     ["Name", diff.project && `${diff.project.from} → ${diff.project.to}`],
     ["Settings", diff.settings?.join(", ")],
+    ...valueFacts(diff.values),
     ["Variables", diff.variables?.join(", ")],
     ["Files", diff.files?.join(", ")],
     ["Jobs that run", diff.jobs?.join(", ")],
