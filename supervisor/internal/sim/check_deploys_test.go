@@ -28,7 +28,8 @@ type deployRun struct {
 	revision uint64
 	released time.Time
 	exited   bool
-	// ran and interrupted are the sets of the jobs that have run, and of the services that clients have lost.
+	// ran is the set of the jobs that have run. interrupted has the services that served before, and is true for
+	// those that clients have lost.
 	ran, interrupted map[string]bool
 }
 
@@ -45,7 +46,14 @@ func (w *world) beginDeploy(n *node.Node, d exchange.Deploy, up bool) (sent func
 			run.predicted = &predicted
 		}
 	}
-	w.locked(func() { w.deployRun = run })
+	w.locked(func() {
+		w.deployRun = run
+		for name, s := range run.before.Spec.Services {
+			if !s.Once() && w.serving(run.before, s) > 0 {
+				run.interrupted[name] = false
+			}
+		}
+	})
 	return func(revision uint64, err error) {
 		w.guard.Lock()
 		defer w.guard.Unlock()
@@ -135,6 +143,16 @@ func (w *world) followDeploy(c state.Cluster) {
 	}
 }
 
+// awaitsExit keeps a run from ending just before a command exits.
+func (w *world) awaitsExit(state.Cluster) (why string) {
+	w.locked(func() {
+		if run := w.deployRun; run != nil && !run.exited && time.Since(run.released) < unnoticedFor {
+			why = "a deploy is checking the services"
+		}
+	})
+	return why
+}
+
 func (w *world) endDeploy(run *deployRun) {
 	w.guard.Lock()
 	defer w.guard.Unlock()
@@ -164,7 +182,7 @@ func (w *world) noteInterruptions(c state.Cluster, run *deployRun) {
 		if flawOf(s) != "" || slices.ContainsFunc(slices.Collect(c.Replicas(name)), isOutdated) {
 			run.predicted = nil
 		}
-		if wanted(c, s) > 0 && run.before.Working(name) > 0 && !run.before.Spec.Services[name].Once() && w.serving(c, s) == 0 {
+		if _, served := run.interrupted[name]; served && wanted(c, s) > 0 && w.serving(c, s) == 0 {
 			run.interrupted[name] = true
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // attachDeploys adds up and down, and checks each deploy's dry run and exit code.
 func attachDeploys(w *world) hooks {
 	return hooks{
-		parts: w.addVisitor, commit: w.noteDeployCommit, tick: w.followDeploy,
+		parts: w.addVisitor, commit: w.noteDeployCommit, tick: w.followDeploy, unsettled: w.awaitsExit,
 		actions: map[string]func(step){
 			"up": func(st step) { w.deployIn(context.Background(), st, 0) },
 			"down": func(step) {
