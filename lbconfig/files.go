@@ -41,6 +41,10 @@ const (
 	FilesPathHeader    = "X-Supervisord-Path"
 )
 
+// FileServerPatience is how long a request for a file waits for a daemon that restarts. If an application gets the
+// requests for missing files, only paths with an extension wait, so that its pages never do.
+const FileServerPatience = 10 * time.Second
+
 func (s Site) validateDirectories(p *problems) {
 	for n, f := range s.Ingress.Files {
 		if d, listed := s.Directories[f.Path]; listed && !isDirectory(d.Base) {
@@ -104,10 +108,16 @@ type filesView struct {
 	Server string
 }
 
+// PatienceSeconds returns FileServerPatience for Lua.
+func (filesView) PatienceSeconds() float64 { return FileServerPatience.Seconds() }
+
+// FallsThrough reports whether the application gets the requests for missing files.
+func (f filesIn) FallsThrough() bool { return f.Site.CGI != nil && f.Files.Fallback == "" }
+
 // Untried returns the condition that no instance has been tried for a request.
 func (v siteView) Untried() string {
 	if v.CGI != nil && slices.ContainsFunc(v.Files, func(f filesView) bool { return f.Server != "" }) {
-		return `$upstream_addr ~ "^(?:unix:[^:]+(?:: )?)?$"`
+		return `$upstream_addr ~ "^(?:unix:[^:]+(?:: )?)*$"`
 	}
 	return `$upstream_addr = ""`
 }

@@ -320,7 +320,8 @@ func mayImport() map[string][]string {
 		"supervisor/internal/containers/undone": {"supervisor/state"},
 		"supervisor/internal/ingress/hostfiles": {"supervisor/state", "lbconfig"},
 		"supervisor/internal/ingress/hostfiles/fileserver": {
-			"lbconfig", "supervisor/internal/follow", "supervisor/internal/ingress/hostfiles", "supervisor/internal/ingress/imagefiles", "supervisor/peer",
+			"internal/ctxtime", "lbconfig", "supervisor/internal/follow", "supervisor/internal/ingress/hostfiles",
+			"supervisor/internal/ingress/imagefiles", "supervisor/peer",
 		},
 		"supervisor/internal/ingress/imagefiles":           {"supervisor/state", "lbconfig", "supervisor/internal/ingress/hostfiles"},
 		"supervisor/internal/ingress/imagefiles/copier":    {"supervisor/internal/ingress/hostfiles", "supervisor/tick", "supervisor/state", "supervisor/internal/ingress/imagefiles", "supervisor/internal/follow", "lbconfig", "internal/excerpt", "internal/ctxtime"},

@@ -156,10 +156,10 @@ end
 -- the daemon's file server, which a request may have passed on its way to the application.
 function M.earlier()
     local addresses, statuses = ngx.var.upstream_addr or "", ngx.var.upstream_status or ""
-    if addresses:sub(1, 5) ~= "unix:" then
-        return addresses, statuses
+    while addresses:sub(1, 5) == "unix:" do
+        addresses, statuses = addresses:match(" : (.*)") or "", statuses:match(" : (.*)") or ""
     end
-    return addresses:match(" : (.*)") or "", statuses:match(" : (.*)") or ""
+    return addresses, statuses
 end
 
 -- retried ends the current request's earlier attempt, if there is one.

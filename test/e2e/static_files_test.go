@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/rig"
 	"github.com/supervisord/supervisord/internal/testenv"
@@ -107,6 +108,17 @@ func TestServedVolumeFollowsTheImage(t *testing.T) {
 	s.servesFiles("after the rollback", map[string]string{
 		"/s/": "1", "/s/app.css": "1", "/s/js/worker.mjs": "2", "/s/upload.png": "mine", "/s/logo.svg": "mine",
 	})
+
+	// A request waits for a daemon that restarts.
+	if err := s.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	started := make(chan error, 1)
+	time.AfterFunc(300*time.Millisecond, func() { started <- s.Start(s.ctx) })
+	s.servesFiles("during a restart", map[string]string{"/s/upload.png": "mine"})
+	if err := <-started; err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestCacheFollowsTheRelease(t *testing.T) {

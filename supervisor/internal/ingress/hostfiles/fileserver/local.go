@@ -37,7 +37,7 @@ func (s *Server) serveLocal(w http.ResponseWriter, r *http.Request, q request) {
 		dir, err := s.VolumePath(r.Context(), q.place.Volume)
 		if err != nil {
 			s.Log.DebugContext(r.Context(), "cannot find a volume with served files", "err", err)
-			respond(w, http.StatusBadGateway)
+			respond(w, http.StatusServiceUnavailable)
 			return
 		}
 		q.place.Base = dir

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/hostfiles"
@@ -35,6 +36,8 @@ const (
 	headerTimeout = 10 * time.Second
 	// stallTimeout is the timeout for each write of a response.
 	stallTimeout = 5 * time.Minute
+	// retryInterval is the interval between the attempts to reach another host.
+	retryInterval = 200 * time.Millisecond
 	// shutdownTimeout is how long the requests in progress may delay the daemon's exit.
 	shutdownTimeout = 5 * time.Second
 
@@ -135,24 +138,33 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, path string, read
 		return
 	}
 	place := hostfiles.Locate(c, entry.Dir)
+	in := c.Spec.Services[service].Ingress
+	fallsThrough := in != nil && in.IsGateway() && entry.Fallback == ""
 	if place.IsOn(s.Host) {
-		in := c.Spec.Services[service].Ingress
-		s.serveLocal(w, r, request{entry: entry, place: place, name: name, reader: reader, redirects: in == nil || !in.IsGateway()})
+		s.serveLocal(w, r, request{entry: entry, place: place, name: name, reader: reader, redirects: !fallsThrough})
 		return
 	}
 	// Two hosts can disagree for a moment, and must not pass a request back and forth.
 	h, _ := c.Hosts.Get(place.Hosts[0])
 	if !mayForward || s.Peers == nil || h.IsLost() {
-		respond(w, http.StatusBadGateway)
+		respond(w, http.StatusServiceUnavailable)
 		return
 	}
-	s.forward(w, r, h.Peer, reader)
+	transport := s.Peers
+	if !fallsThrough || filepath.Ext(name) != "" {
+		transport = patient{transport}
+	}
+	s.forward(w, r, transport, h.Peer, reader)
 }
 
 // forward passes a request to the daemon at an address.
-func (s *Server) forward(w http.ResponseWriter, r *http.Request, address string, reader user) {
+func (s *Server) forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, address string, reader user) {
 	proxy := httputil.ReverseProxy{
-		Transport: s.Peers, ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+		Transport: transport, ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			s.Log.DebugContext(r.Context(), "cannot get a file from another host", "address", address, "err", err)
+			respond(w, http.StatusServiceUnavailable)
+		},
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "http", address
 			p.Out.URL.Path, p.Out.URL.RawPath = peer.PathFiles+p.In.URL.Path, ""
@@ -160,6 +172,21 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, address string,
 		},
 	}
 	proxy.ServeHTTP(w, r)
+}
+
+// patient repeats a request without a body while the other daemon restarts.
+type patient struct{ http.RoundTripper }
+
+func (p patient) RoundTrip(r *http.Request) (*http.Response, error) {
+	for end := time.Now().Add(lbconfig.FileServerPatience); ; {
+		response, err := p.RoundTripper.RoundTrip(r)
+		if err == nil || time.Now().After(end) {
+			return response, err
+		}
+		if err := ctxtime.Sleep(r.Context(), retryInterval); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // Transport limits a transport to other hosts, so that files cannot use up their connections.
