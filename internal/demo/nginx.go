@@ -104,6 +104,12 @@ func (n *PrivateNginx) prepare() error {
 			return err
 		}
 	}
+	if n.User != "" {
+		// The umask must not keep the workers out.
+		if err := errors.Join(os.Chmod(n.Dir, 0o755), os.Chmod(n.Root(), 0o755), os.Chmod(n.path("temp"), 0o755)); err != nil {
+			return err
+		}
+	}
 	if err := os.Remove(n.PIDFile()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
