@@ -106,7 +106,8 @@ func (c *conversion) remarkPaths() {
 			if m.Type != "bind" {
 				continue
 			}
-			if _, isFile := (disk{c.src.Options.FS}).read(m.Source); !isFile || !m.ReadOnly {
+			isData := !m.ReadOnly && !slices.Contains(s.MountedFiles, m.Source)
+			if _, isFile := (disk{c.src.Options.FS}).read(m.Source); !isFile || isData {
 				all = append(all, m.Source)
 			}
 		}
