@@ -392,7 +392,7 @@ func mayImport() map[string][]string {
 		"supervisor/internal/daemon": {
 			"supervisor/internal/ingress/frontpage",
 			"supervisor/internal/preflight",
-			"supervisor/internal/follow", "supervisor/internal/ingress/hostfiles/fileserver",
+			"supervisor/internal/ingress/hostfiles/fileserver",
 			"supervisor/internal/ingress/imagefiles/filestore",
 			"supervisor/internal/ingress/imagefiles/copier",
 			"supervisor/internal/ingress/imagefiles",

@@ -6,11 +6,8 @@ import (
 	"path/filepath"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/supervisord/supervisord/internal/diskspace"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
-	"github.com/supervisord/supervisord/supervisor/internal/follow"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/hostfiles/fileserver"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
 	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
@@ -68,16 +65,6 @@ func (s *Daemon) volumePaths() func(context.Context, string) (string, error) {
 		defer mu.Unlock()
 		known[volume] = dir
 		return dir, err
-	}
-}
-
-// withFileServer returns a loop that runs the copier's loop and the file server.
-func (s *Daemon) withFileServer(copier follow.Func) follow.Func {
-	return func(ctx context.Context) error {
-		g, ctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return copier(ctx) })
-		g.Go(func() error { return s.serveFiles(ctx) })
-		return g.Wait()
 	}
 }
 

@@ -40,7 +40,7 @@ func (s *Daemon) addServingLoops(edits chan specsync.Edit) {
 	}
 	l.API = func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) }
 	l.Watchdog = func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.Alive) }
-	l.ImageFiles = s.withFileServer(l.ImageFiles)
+	l.FileServer = s.serveFiles
 	l.Announce = s.announce
 	l.Health = s.health.Run
 	l.History = s.history.Run

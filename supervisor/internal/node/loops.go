@@ -70,6 +70,7 @@ func (l Loops) realHost() []follow.Loop {
 		{Name: "file watcher", Needs: follow.AnyState, Run: l.FileWatcher},
 		{Name: "API", Needs: follow.AnyState, Run: l.API},
 		{Name: "peer API", Needs: follow.AnyState, Run: l.PeerAPI},
+		{Name: "file server", Needs: follow.AnyState, Run: l.FileServer},
 		{Name: "membership", Needs: follow.AnyState, Run: l.Membership},
 		{Name: "systemd watchdog", Needs: follow.AnyState, Run: l.Watchdog},
 		{Name: "systemd readiness", Needs: follow.AnyState, Run: l.Announce},
@@ -144,6 +145,7 @@ type Loops struct {
 	FileWatcher     follow.Func
 	API             follow.Func
 	PeerAPI         follow.Func
+	FileServer      follow.Func
 	Membership      follow.Func
 	Watchdog        follow.Func
 	Announce        follow.Func
