@@ -64,8 +64,10 @@ func (l *laptop) blogImage(t *testing.T, release string) string {
 func TestWordPressFromNewToRollback(t *testing.T) {
 	testenv.Release(t)
 	t.Parallel()
+	// Unlike the official image, Debian's nginx drops the port from the Host that PHP gets.
+	conf := strings.Replace(readText(t, "../../examples/wordpress/nginx.conf"), "fastcgi_pass", "fastcgi_param HTTP_HOST $http_host; fastcgi_pass", 1)
 	l := newCheckout(t, map[string]string{
-		"nginx.conf": readText(t, "../../examples/wordpress/nginx.conf"), "banner.txt": "open",
+		"nginx.conf": conf, "banner.txt": "open",
 		".env": "DB_PASSWORD=for-the-application\nDB_ROOT_PASSWORD=for-the-administrator\n",
 	})
 	first, second := l.blogImage(t, "1"), l.blogImage(t, "2")
@@ -88,8 +90,8 @@ func TestWordPressFromNewToRollback(t *testing.T) {
 		t.Helper()
 		// PHP notices changed code within two seconds.
 		tab.Until(func() string {
-			if _, page := l.fetchFrom("", "/"); !strings.Contains(page, text[:len("code 1")]) {
-				return fmt.Sprintf("the page is %.300q", page)
+			if response, page := l.fetchFrom("", "/"); !strings.Contains(page, text[:len("code 1")]) {
+				return fmt.Sprintf("the page has %s, %v and %.300q", response.Status, response.Header, page)
 			}
 			return ""
 		})

@@ -18,7 +18,7 @@ import (
 // These fields of Loops may start on an old snapshot. Every other loop counts as one that removes.
 const (
 	removeNothingByState = `Registration Borrower Observer Reports LeaderView Frames Metrics Databases Locks Waker PoolClaim
-		FileWatcher API PeerAPI Watchdog Announce Health RaftWatch OneOffs System Disks JobImages Idle HandOver Shutdown`
+		FileWatcher API PeerAPI FileServer Watchdog Announce Health RaftWatch OneOffs System Disks JobImages Idle HandOver Shutdown`
 	decideForThemselves = `Agent Certs ImageFiles Network Names Pairs Helpers ComposeFile Copies Ports History Membership`
 )
 
