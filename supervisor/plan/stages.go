@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -56,7 +57,7 @@ func (r *round) stageComplete(s state.Service) bool {
 		why = r.awaitsJobs(s)
 	case state.StageDependencies:
 		// Another operation may have started on this service's data while the service was waiting.
-		why = r.awaitsDependencies(s)
+		why = cmp.Or(r.awaitsDependencies(s), imagefiles.AwaitsRefresh(r.Cluster, s))
 		if why == "" {
 			why = r.updateAwaitsTurn(s)
 		}

@@ -61,6 +61,16 @@ type RefreshedFile struct {
 	Replaces []string `json:"replaces,omitempty"`
 	// Keep is set if no existing file may be replaced.
 	Keep bool `json:"keep,omitempty"`
+	// Asset is set for a file that browsers load, unless Keep is. It may replace the copy of an unknown image.
+	Asset bool `json:"asset,omitempty"`
+}
+
+func (f RefreshedFile) isKnown(sum string) bool {
+	return sum == f.Sum || slices.Contains(f.Replaces, sum)
+}
+
+func isAsset(name string) bool {
+	return slices.Contains([]string{".css", ".htm", ".html", ".js", ".map", ".mjs", ".svg", ".wasm", ".woff", ".woff2"}, path.Ext(name))
 }
 
 // PlanRefresh compares a new image's directory with those of earlier images. If all of those had a file that the
@@ -68,7 +78,7 @@ type RefreshedFile struct {
 func PlanRefresh(image Sums, earlier []Sums, onlyAdds bool) RefreshPlan {
 	plan := RefreshPlan{}
 	for name, sum := range image {
-		f := RefreshedFile{Sum: sum, Add: len(earlier) == 0, Keep: onlyAdds}
+		f := RefreshedFile{Sum: sum, Add: len(earlier) == 0, Keep: onlyAdds, Asset: !onlyAdds && isAsset(name)}
 		for _, old := range earlier {
 			if was, had := old[name]; !had {
 				f.Add = true
@@ -76,7 +86,7 @@ func PlanRefresh(image Sums, earlier []Sums, onlyAdds bool) RefreshPlan {
 				f.Replaces = append(f.Replaces, was)
 			}
 		}
-		if f.Add || (len(f.Replaces) > 0 && !onlyAdds) {
+		if f.Add || f.Asset || (len(f.Replaces) > 0 && !onlyAdds) {
 			plan[name] = f
 		}
 	}

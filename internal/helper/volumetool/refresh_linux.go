@@ -36,6 +36,8 @@ type refresher struct {
 	// assets and pages list the staged files. Pages are published last, because they name the others.
 	assets, pages []string
 	kept          []string
+	// stale is the result of findStale.
+	stale map[string]bool
 }
 
 func (s *session) refresh() (kept []string, err error) {
@@ -57,6 +59,9 @@ func (s *session) refresh() (kept []string, err error) {
 	if err := errors.Join(r.root.RemoveAll(r.stage), r.root.Mkdir(r.stage, 0o700)); err != nil {
 		return nil, err
 	}
+	if r.stale, err = r.findStale(); err != nil {
+		return nil, err
+	}
 	if err := r.stageAll(tar.NewReader(archive)); err != nil {
 		return nil, err
 	}
@@ -68,7 +73,7 @@ func (s *session) refresh() (kept []string, err error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	return r.kept, syncFS(s.Roots[0].Dir)
+	return r.kept, errors.Join(r.markRefreshed(), syncFS(s.Roots[0].Dir))
 }
 
 func (r *refresher) stageAll(archive *tar.Reader) error {
@@ -101,15 +106,19 @@ func (r *refresher) stageAll(archive *tar.Reader) error {
 // check reports whether the tree has a name, and whether the image's file belongs there.
 func (r *refresher) check(name string) (exists, due bool, err error) {
 	f := r.plan[name]
+	if !f.Add && len(f.Replaces)+len(r.stale) == 0 {
+		return true, false, nil
+	}
 	sum, written, err := r.identify(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return false, f.Add, nil
+		// A volume with stale assets has never had those of the later images.
+		return false, f.Add || (f.Asset && len(r.stale) > 0), nil
 	case err != nil:
 		return false, false, err
 	case sum == f.Sum || f.Keep:
 		return true, false, nil
-	case sum != "" && (sum == written || slices.Contains(f.Replaces, sum)):
+	case sum != "" && (sum == written || slices.Contains(f.Replaces, sum)), r.stale[name] && r.isOlderThanItsCopy(name):
 		return true, true, nil
 	}
 	if len(r.kept) < maxRefreshNotes {
@@ -212,6 +221,11 @@ func (r *refresher) publish(name string) error {
 	exists, due, err := r.check(name)
 	if err != nil || !due {
 		return err
+	}
+	if r.stale[name] {
+		if err := r.keepStale(name); err != nil {
+			return err
+		}
 	}
 	if exists {
 		return r.root.Rename(r.staged[name], name)

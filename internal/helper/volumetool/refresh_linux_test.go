@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -149,5 +150,29 @@ func TestRefreshRecognizesItsFilesWithoutTheirImage(t *testing.T) {
 func TestRefreshLeavesAnEmptyVolumeToDocker(t *testing.T) {
 	if got := refreshed(t, t.TempDir(), false, texts{"a": "1", "b": "2"}, texts{"a": "1"}); len(got) > 0 {
 		t.Errorf("the volume has %v", got)
+	}
+}
+
+func TestFirstRefreshReplacesTheAssetsOfAnUnknownImage(t *testing.T) {
+	volume := texts{"app.css": "1", "theme.css": "mine", "config.php": "1"}.volume(t)
+	if err := unix.Setxattr(volume, writtenAttribute, nil, 0); err != nil {
+		testenv.Inapplicable(t, "the temporary directory has no extended attributes: "+err.Error())
+	}
+	copiedByDocker := func(name string) {
+		if err := os.Chtimes(filepath.Join(volume, name), time.Time{}, time.Now().Add(-time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	copiedByDocker("app.css")
+	copiedByDocker("config.php")
+	image := texts{"app.css": "9", "theme.css": "9", "config.php": "9", "vendor.js": "9", "install.php": "9"}
+	want := texts{"app.css": "9", "theme.css": "mine", "config.php": "1", "vendor.js": "9", setAside + "/app.css": "1"}
+	if got := refreshed(t, volume, false, image, image); !maps.Equal(got, want) {
+		t.Errorf("the volume has %v, want %v", got, want)
+	}
+	// A restore makes the application's file look the same.
+	copiedByDocker("theme.css")
+	if got := refreshed(t, volume, false, image, image); !maps.Equal(got, want) {
+		t.Errorf("after a restore, the volume has %v, want %v", got, want)
 	}
 }

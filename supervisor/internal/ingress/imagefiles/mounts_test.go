@@ -57,6 +57,7 @@ func TestOnlyPublishedVolumesAreRefreshed(t *testing.T) {
 		release(s, 1)
 		release(s, 2)
 		s.Rollout = state.Rollout{Revision: 2, Good: 1, Services: []string{"web"}}
+		s.Progress = s.Progress.Put("web", state.Progress{Service: "web", Stage: state.StageDependencies})
 		return s
 	}
 	refreshed := statetest.Rules(t, scene, func(s *statetest.Scene) (text string) {
@@ -64,7 +65,7 @@ func TestOnlyPublishedVolumesAreRefreshed(t *testing.T) {
 		for _, r := range imagefiles.Refreshes(c, "a") {
 			text += fmt.Sprint(r.Image, r.Earlier)
 		}
-		if waits := imagefiles.AwaitsCopies(c, s.Web) != ""; waits != (text != "") {
+		if waits := imagefiles.AwaitsRefresh(c, s.Web) != ""; waits != (text != "") {
 			return fmt.Sprint("the release waits: ", waits)
 		}
 		return text
@@ -86,6 +87,11 @@ func TestOnlyPublishedVolumesAreRefreshed(t *testing.T) {
 	refreshed("a worker shares it", "", sharedWith("worker", false, nil))
 	refreshed("a backup tool reads it", "", sharedWith("backup", true, nil))
 	refreshed("no release is in progress", "", served, func(s *statetest.Scene) { s.Rollout = state.Rollout{} })
+	migrating := func(s *statetest.Scene) {
+		s.Progress = s.Progress.Put("web", state.Progress{Service: "web", Stage: state.StageJobs})
+	}
+	refreshed("its migration is still running", "the release waits: true", served, migrating)
+	refreshed("it is stopped with its migration", "web:2[web:1]", served, migrating, func(s *statetest.Scene) { s.WebScale.Rest = &state.Rest{} })
 	refreshed("it has nocopy", "", served, func(s *statetest.Scene) { s.Web.Container.Mounts[0].NoCopy = true })
 	refreshed("the service is a database", "", served, func(s *statetest.Scene) { s.Web.Database = &state.Database{} })
 	refreshed("a host runs an earlier version", "", served, func(s *statetest.Scene) { s.B.Format-- })

@@ -62,7 +62,7 @@ func lacking(c state.Cluster, k Copy) string {
 // AwaitsCopies returns why the instances of a new definition may not start yet, or "". A rollback waits for no
 // copy, because hosts retain its files. Neither does a first release, which has no clients to protect.
 func AwaitsCopies(c state.Cluster, s state.Service) string {
-	if why := awaitsRefresh(c, s); why != "" {
+	if why := AwaitsRefresh(c, s); why != "" && c.Rollout.Revision == 0 {
 		return why
 	}
 	if ro := c.Rollout; ro.Back || (ro.Revision != 0 && ro.Good == 0) {
@@ -78,7 +78,7 @@ func AwaitsCopies(c state.Cluster, s state.Service) string {
 
 // AwaitsPages returns why clients do not get the pages of a service of the active revision on every host, or "".
 func AwaitsPages(c state.Cluster, s state.Service) string {
-	if why := awaitsRefresh(c, s); why != "" {
+	if why := AwaitsRefresh(c, s); why != "" {
 		return why
 	}
 	copies := changed(c, s)

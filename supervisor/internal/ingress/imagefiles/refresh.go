@@ -12,7 +12,8 @@ import (
 )
 
 // Refresh brings the files of a new image into a volume that a web server publishes. Docker fills a volume from
-// an image only once, so the volume would hide them. A release starts nothing before its refreshes are done.
+// an image only once, so the volume would hide them. A volume may also have the code that old instances run, so a
+// release refreshes it only after the service's backups and jobs, just before its new instances start.
 //
 // A file is replaced only if it equals the file of an earlier image. Nothing is deleted.
 type Refresh struct {
@@ -33,7 +34,11 @@ type Refresh struct {
 func Refreshes(c state.Cluster, host string) (all []Refresh) {
 	for view := range c.Views() {
 		for _, name := range view.Rollout.Services {
-			all = append(all, refreshesOf(view, view.Spec.Services[name])...)
+			// A stopped service passes no stage that waits for a stopped job.
+			scale, _ := view.Scales.Get(name)
+			if p, _ := view.Progress.Get(name); !p.Stage.Before(state.StageDependencies) || scale.Stopped() {
+				all = append(all, refreshesOf(view, view.Spec.Services[name])...)
+			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(view.Canary.Spec.Services)) {
 			if view.Rollout.Revision == 0 {
@@ -104,8 +109,8 @@ func isPublished(spec state.Spec, service, volume string) bool {
 	return false
 }
 
-// awaitsRefresh describes a volume that lacks the files of a definition's image, or returns "".
-func awaitsRefresh(c state.Cluster, s state.Service) string {
+// AwaitsRefresh describes a volume that lacks the files of a definition's image, or returns "".
+func AwaitsRefresh(c state.Cluster, s state.Service) string {
 	for _, r := range refreshesOf(c, s) {
 		for _, h := range awaited(c) {
 			status, reported := h.Files[r.ID]
