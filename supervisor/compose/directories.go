@@ -19,6 +19,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/supervisord/supervisord/supervisor/compose/internal/dbimage"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -182,7 +183,7 @@ func (g *gatherer) readTree(root string) (t tree, err error) {
 			return fmt.Errorf("%s in it is larger than 256 KiB", short)
 		case err != nil:
 			return fmt.Errorf("%s in it cannot be read", short)
-		case hasDatabaseName(name), bytes.HasPrefix(data, []byte("SQLite format 3\x00")):
+		case dbimage.HasFileName(name), bytes.HasPrefix(data, []byte("SQLite format 3\x00")):
 			return fmt.Errorf("%s in it looks like a database", short)
 		}
 		if _, stored := g.stored[name]; !stored {

@@ -15,6 +15,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/supervisord/supervisord/supervisor/compose/internal/dbimage"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -273,7 +274,7 @@ func (g *gatherer) mount(service string, m *state.Mount) {
 		}
 		return
 	}
-	if (!referenced && (hasDatabaseName(name) || hasDatabaseName(m.Target))) || !g.carry(at, name) {
+	if (!referenced && (dbimage.HasFileName(name) || dbimage.HasFileName(m.Target))) || !g.carry(at, name) {
 		return
 	}
 	f := g.mounted(name)

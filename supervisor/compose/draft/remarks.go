@@ -106,8 +106,9 @@ func (c *conversion) remarkPaths() {
 			if m.Type != "bind" {
 				continue
 			}
-			isData := !m.ReadOnly && !slices.Contains(s.MountedFiles, m.Source)
-			if _, isFile := (disk{c.src.Options.FS}).read(m.Source); !isFile || isData {
+			text, isFile := (disk{c.src.Options.FS}).read(m.Source)
+			isDatabase := dbimage.HasFileName(m.Source) || dbimage.HasFileName(m.Target) || dbimage.HasFileContent(m.Source, []byte(text))
+			if !isFile || (isDatabase && !m.ReadOnly) {
 				all = append(all, m.Source)
 			}
 		}

@@ -1,4 +1,4 @@
-// Package dbimage recognizes the images of databases.
+// Package dbimage recognizes the images and files of databases.
 package dbimage
 
 import "strings"
