@@ -33,7 +33,9 @@ type ConnectionUsage struct {
 	// Limit is the number of connections available to applications. Other is the number
 	// that no service accounts for.
 	Limit, Other int
-	// PerInstance maps service name to the connections of one instance.
+	// Open is the number of connections that are in use now.
+	Open int
+	// PerInstance maps service name to the connections of one instance at their recent peak.
 	PerInstance map[string]int
 	// Exhausted is set if the server rejects new connections.
 	Exhausted bool

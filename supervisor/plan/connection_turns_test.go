@@ -14,7 +14,7 @@ func TestInstanceStopsFirstIfItsPoolDoesNotFit(t *testing.T) {
 		usage ConnectionUsage
 	}
 	start := func() *scene {
-		s := &scene{statetest.New(), ConnectionUsage{Database: "db", Limit: 20, PerInstance: map[string]int{"web": 8}}}
+		s := &scene{statetest.New(), ConnectionUsage{Database: "db", Limit: 20, Open: 16, PerInstance: map[string]int{"web": 8}}}
 		s.Retain(state.Release{Revision: 1, State: state.ReleaseHealthy})
 		s.Web.Hash, s.Web.Container.Image = "2", "web:2"
 		s.Retain(state.Release{Revision: 2, State: state.ReleaseRolling})
@@ -33,8 +33,11 @@ func TestInstanceStopsFirstIfItsPoolDoesNotFit(t *testing.T) {
 	check("the pools fill the database", "[drain]")
 	check("the old instance still holds its connections", "[]", func(s *scene) { s.Web1.Phase = state.Draining })
 	check("the old instance is gone", "[place]", func(s *scene) { s.Web1 = state.Instance{} })
+	check("the last old instance still holds its connections", "[]", func(s *scene) { s.Web1.Revision, s.Web2.Phase = "2", state.Draining })
+	check("the count of open connections is one short", "[drain]", func(s *scene) { s.usage.Open = 12 })
 	check("the new instance is starting", "[]", func(s *scene) { s.Web1.Revision, s.Web1.Phase = "2", state.Starting })
 	check("another pool fits", "[place]", func(s *scene) { s.usage.Limit = 24 })
 	check("only one more pool fits", "[place]", func(s *scene) { s.usage.Limit, s.Web.Update.Parallelism = 24, 2 })
+	check("the pools are below their peak", "[place]", func(s *scene) { s.usage.Open = 4 })
 	check("the service is no client", "[place]", func(s *scene) { s.usage.PerInstance, s.usage.Other = nil, 21 })
 }

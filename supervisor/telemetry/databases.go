@@ -99,6 +99,7 @@ func (k *Collector) currentUsage(c state.Cluster, d databaseSample) plan.Connect
 	if sockets := k.socketsOf(c, d.sample); d.sockets > 0 && sockets > 0 {
 		open += sockets - d.sockets
 	}
+	usage.Open = open
 	usage.Exhausted = d.refuses || open >= usage.Limit
 	unexplained := open - usage.Other
 	for name, each := range usage.PerInstance {

@@ -190,8 +190,8 @@ services:
 func TestUpDeploysWhatDockerComposeWould(t *testing.T) {
 	testenv.Release(t)
 	for name, connections := range map[string]int{"a race for a migration": 100, "no room for another pool": 11} {
+		// The cases take turns, because their containers have the same names.
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			l := newCheckout(t, map[string]string{"docker-compose.prod.yml": fmt.Sprintf(crowdedFile, dbtest.PostgresImage(t), connections)})
 			l.startDaemon()
 			l.succeeds("", "up")
