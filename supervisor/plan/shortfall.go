@@ -22,33 +22,58 @@ const (
 	shortfallPatience = time.Minute
 	// hopelessStreak is the number of consecutive failures after which another attempt is not awaited.
 	hopelessStreak = 3
+
+	justStarted = "it has only just started"
 )
 
 // Shortfalls returns the shortfalls of a project's services, sorted by name. A service that is stopped or asleep
 // has none. since is when the caller started to wait, and pending is as in Result.
 func Shortfalls(c state.Cluster, pending map[string]string, since, now time.Time) (all []Shortfall) {
-	overdue := now.Sub(since) >= shortfallPatience
-	stuck := overdue && !isAdvancing(c)
+	advancing := isAdvancing(c)
 	for _, name := range sortedNames(c.Spec.Services) {
-		s := c.Spec.Services[name]
-		reason, final := shortfallOf(c, s)
+		reason, final := shortfallOf(c, c.Spec.Services[name], now)
 		if reason == "" {
 			continue
 		}
 		if !final {
-			f, _ := c.Failures.Get(name)
-			// An earlier failure may have had a cause that the deploy has removed.
-			failsAgain := f.Last.After(since) && (overdue || f.Count >= hopelessStreak)
-			final = stuck || failsAgain || isMisconfigured(c, name)
-			reason += ": " + cmp.Or(slowStartOf(c, name), pending[name], whyUnfinished(c, name))
+			final = isMisconfigured(c, name) || (!advancing && isHopeless(c, name, since, now))
+			if _, failing := state.Failing(c, name, now); failing || reason != justStarted {
+				reason += ": " + cmp.Or(slowStartOf(c, name), pending[name], whyUnfinished(c, name))
+			}
 		}
 		all = append(all, Shortfall{Service: name, Reason: reason, Final: final})
 	}
 	return all
 }
 
+// isHopeless reports whether a service has had its chance since the wait began, and since the services that it
+// may need became ready. An earlier failure may have had a cause that is gone.
+func isHopeless(c state.Cluster, service string, since, now time.Time) bool {
+	needed := behind(c.Spec, service)
+	for name, s := range c.Spec.Services {
+		if run, _ := c.Jobs.Get(name); s.Once() && !s.Scheduled() {
+			since = later(since, run.Ended)
+		} else if first, _ := readyTimes(c, s); name != service && (s.Stateful || slices.Contains(needed, name)) {
+			since = later(since, first)
+		}
+	}
+	overdue := now.Sub(since) >= shortfallPatience
+	f, _ := c.Failures.Get(service)
+	if f.Last.After(since) {
+		return overdue || f.Count >= hopelessStreak
+	}
+	for i := range c.Replicas(service) {
+		isNew := i.Phase == state.Ready && now.Sub(i.PhaseAt) < shortfallPatience && i.PhaseAt.After(since)
+		if (isNew || i.Phase == state.Assigned || i.Phase == state.Starting) && !c.OnLostHost(i) {
+			return false
+		}
+	}
+	// The leader needs a moment to place the next attempt.
+	return overdue && now.Sub(f.Retry) >= state.DefaultMonitor
+}
+
 // shortfallOf describes what a service lacks, or returns "". final is set if nothing will change that.
-func shortfallOf(c state.Cluster, s state.Service) (reason string, final bool) {
+func shortfallOf(c state.Cluster, s state.Service, now time.Time) (reason string, final bool) {
 	scale, _ := c.Scales.Get(s.Name)
 	run, _ := c.Jobs.Get(s.Name)
 	exit, exited := c.ExitOf(s.Name)
@@ -74,8 +99,14 @@ func shortfallOf(c state.Cluster, s state.Service) (reason string, final bool) {
 	if working := c.Working(s.Name); working < wanted {
 		return fmt.Sprintf("%d of %d instances work", working, wanted), false
 	}
-	if s.Ingress != nil && !slices.ContainsFunc(slices.Collect(c.Replicas(s.Name)), func(i state.Instance) bool { return i.RoutedIn(c) }) {
+	instances := slices.Collect(c.Replicas(s.Name))
+	if s.Ingress != nil && !slices.ContainsFunc(instances, func(i state.Instance) bool { return i.RoutedIn(c) }) {
 		return "it gets no requests", false
+	}
+	// Without a health check, an instance that is about to crash is ready too.
+	monitor := min(cmp.Or(s.Update.Monitor, state.DefaultMonitor), state.DefaultMonitor)
+	if !slices.ContainsFunc(instances, func(i state.Instance) bool { return i.Phase == state.Ready && now.Sub(i.PhaseAt) >= monitor }) {
+		return justStarted, false
 	}
 	return "", false
 }
@@ -85,6 +116,11 @@ func isAdvancing(c state.Cluster) bool {
 	for i := range owned(c, c.Instances) {
 		starts := i.Phase == state.Assigned || i.Phase == state.Starting
 		if _, failing := c.Failures.Get(i.Service); starts && !failing && !i.Misconfigured && !c.OnLostHost(i) {
+			return true
+		}
+	}
+	for m := range c.Machines.Values() {
+		if m.Phase == state.MachineRequested {
 			return true
 		}
 	}

@@ -42,6 +42,13 @@ func TestShortfalls(t *testing.T) {
 	check("an instance listens elsewhere", "final=true 1 of 2 instances work: web-1 is not ready: port 81", func(s *scene) {
 		s.Web1.Phase, s.Web1.SlowStart, s.Web1.Misconfigured = state.Starting, "port 81", true
 	})
+	dbReady := func(s *scene) { s.Primary.PhaseAt = s.Ago(time.Second) }
+	check("its database has just recovered", "web final=false", none, after(time.Hour), dbReady)
+	check("it fails while its database starts", "web final=false", none, after(time.Minute), failed(9, time.Second), func(s *scene) { s.Primary.Phase = state.Starting })
+	check("it has failed until its database was ready", "web final=false", none, after(time.Minute), failed(9, 2*time.Second), dbReady)
+	justReady := func(s *scene) { s.Web1.PhaseAt, s.Web2.PhaseAt = s.Time, s.Time }
+	check("its slow start has just ended", "web final=false it has only just started", after(time.Hour), justReady)
+	check("it is ready between two crashes", "web final=true", after(time.Minute), justReady, failed(9, time.Second))
 	check("it is stopped", "", none, func(s *scene) { s.WebScale.Rest = &state.Rest{} })
 	check("it is asleep", "", none, func(s *scene) { s.WebScale.Asleep = true })
 	check("it fell asleep after a failed start", "final=true it fell asleep", none, func(s *scene) { s.WebScale.Asleep, s.WebScale.Sleep.Failed = true, true })
