@@ -21,14 +21,17 @@ func (r *Releases) traceKeys(ctx context.Context, c state.Cluster, spec state.Sp
 	}
 	flagged := map[string]string{}
 	for name, s := range spec.Services {
-		active := imageOf(c.Spec.Services[name])
+		image, own := imageOf(s), imageOf(file.Services[name])
 		switch {
-		case d.Images[name] != "", d.Text == "" && imageOf(s) != active:
-			flagged[name] = imageOf(file.Services[name])
-		case d.Text != "" && builtFrom(active) == withTag(imageOf(s)):
-			// The file gives up the builds of its own image, as with pull_policy: always.
-			flagged[name] = ""
+		case d.Text != "" && builtFrom(image) != "" && d.Images[name] != "" && (s.HasBuild || builtFrom(image) == withTag(own)):
+			flagged[name] = image
+		case d.Images[name] != "" && image != own, d.Text == "" && image != imageOf(c.Spec.Services[name]):
+			flagged[name] = own
 		}
+	}
+	if d.Project == nil && d.Text != "" && d.Base == 0 {
+		// A text without a project comes from a client too. Only the daemon's own edits have a base.
+		d.Project = &state.Bundle{}
 	}
 	return r.Projects.TraceKeys(ctx, c, spec, d.Project, flagged)
 }

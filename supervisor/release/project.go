@@ -21,6 +21,7 @@ type Projects interface {
 	WithImages(ctx context.Context, c state.Cluster, text []byte, images map[string]string) (state.Spec, error)
 	// TraceKeys records who has set the keys of the compose file, and rejects a spec that would replace newer values.
 	// flagged maps each service whose image is set apart from the file to the file's image, or to "".
+	// A build of the file maps to itself.
 	TraceKeys(ctx context.Context, c state.Cluster, spec state.Spec, b *state.Bundle, flagged map[string]string) (state.Spec, error)
 	// Finish makes the hashes of a pinned spec cover its files.
 	Finish(c state.Cluster, spec state.Spec) state.Spec

@@ -20,7 +20,7 @@ func Exposure(service string, kind state.Exposure, unprotected []string) string 
 		why = "its backups are stored only on the same host; add an s3:// target to x-backup.to"
 	case state.ExposureWritableFile:
 		why = "it mounts a writable file from that host; " +
-			"if the service does not change the file, add :ro and copy the file to all hosts"
+			"if the service does not change the file, add :ro, and copy the file to all hosts unless it is in the project"
 	case state.ExposureNoKey:
 		why = "no host can decrypt its backups; set x-supervisor.backup.age_identity_file before a recovery"
 	}

@@ -87,7 +87,7 @@ func TestRollbackWithDataAfterHotfix(t *testing.T) {
 	// The bad release starts with an edit, so its rollout takes the backup.
 	s.depot.must(s.WriteCompose(s.with("RELEASE: one", "RELEASE: bad", "SELECT 1", "UPDATE t SET v = 'damaged'; ALTER TABLE t ADD n int DEFAULT 2")))
 	s.healthy(2)
-	s.deploys(s.with("RELEASE: one", "RELEASE: hotfix"), 0, "revision 3 is healthy")
+	s.deploys(s.with("RELEASE: one", "RELEASE: hotfix"), 0, "revision 3 is healthy", "--overwrite", "docker-compose.prod.yml")
 	s.has("(damaged,2)")
 	first := s.depot.backUp("db", "1 row")
 	s.depot.backUp("db", "1 row")

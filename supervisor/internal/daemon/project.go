@@ -39,7 +39,7 @@ func (s *Daemon) newProject() *projectParts {
 		copies: &project.Copies{
 			Host: o.Host, Cluster: s.replica, Log: o.Log.With("part", "project"),
 			// systemd removes RunDir when the daemon stops, while containers keep running.
-			Dir: filepath.Clean(o.RunDir) + "-files", ProgramDir: filepath.Join(o.StateDir, "programs"),
+			Dir: filepath.Clean(o.RunDir) + "-files", ProgramDir: filepath.Join(o.StateDir, "programs"), EditDir: filepath.Join(o.StateDir, "edits"),
 		},
 	}
 }

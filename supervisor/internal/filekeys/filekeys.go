@@ -13,8 +13,22 @@ import (
 )
 
 // Of maps each key of a valid compose file, such as services.web.deploy.replicas, to its text. A list is one
-// value. Aliases and merge keys are resolved, so the top-level extensions that hold anchors are omitted.
-func Of(text string) (map[string]string, error) {
+// value, unless it is another form of a mapping. Aliases and merge keys are resolved, so the top-level extensions that hold anchors are omitted.
+func Of(text string) (map[string]string, error) { return read(text, nil) }
+
+// WithEntries is like Of, but each entry of a list whose order does not matter is a key of its own. Such a key
+// is that of the list, followed by the entry's ID in brackets.
+func WithEntries(text string, id func(entry []byte) string) (map[string]string, error) {
+	return read(text, id)
+}
+
+// ListOf returns the key of the list if a key is an entry, and otherwise the key itself.
+func ListOf(key string) string {
+	list, _, _ := strings.Cut(key, "[")
+	return list
+}
+
+func read(text string, id func([]byte) string) (map[string]string, error) {
 	var file yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
 		return nil, fmt.Errorf("read the keys of the compose file: %w", err)
@@ -23,7 +37,7 @@ func Of(text string) (map[string]string, error) {
 	for _, root := range file.Content {
 		for name, value := range fields(root) {
 			if name == "x-supervisor" || !strings.HasPrefix(name, "x-") {
-				add(keys, name, value)
+				add(keys, name, value, id)
 			}
 		}
 	}
@@ -44,13 +58,29 @@ func Interpolate(keys, variables map[string]string) {
 	}
 }
 
-func add(keys map[string]string, key string, n *yaml.Node) {
-	inside := fields(n)
-	if len(inside) == 0 {
+var (
+	assignments = regexp.MustCompile(`\.(environment|labels|args|sysctls|annotations)$`)
+	ordered     = regexp.MustCompile(`\.(command|entrypoint|test|exec|post_start|pre_stop)$`)
+)
+
+func add(keys map[string]string, key string, n *yaml.Node, id func([]byte) string) {
+	n = resolved(n)
+	inside, isList := fields(n), n.Kind == yaml.SequenceNode
+	switch {
+	case isList && assignments.MatchString(key):
+		for _, entry := range n.Content {
+			name, value, _ := strings.Cut(textOf(entry), "=")
+			keys[key+"."+name] = value
+		}
+	case isList && id != nil && !ordered.MatchString(key):
+		for _, entry := range n.Content {
+			keys[key+"["+id([]byte(textOf(entry)))+"]"] = textOf(entry)
+		}
+	case len(inside) == 0:
 		keys[key] = textOf(n)
 	}
 	for name, value := range inside {
-		add(keys, key+"."+name, value)
+		add(keys, key+"."+name, value, id)
 	}
 }
 

@@ -79,7 +79,7 @@ func TestDeployKeepsValuesSetOnAHost(t *testing.T) {
 		t.Errorf("%q has a value", text)
 	}
 	d.Project.Checkout = nil
-	a.rejected(d, "upgrade this client")
+	a.rejected(d, "project.checkout.overwrite")
 	d = dev.request()
 	d.Project.Checkout.Overwrite = []string{"COLOR", "password.txt"}
 	a.deploy(d)

@@ -29,7 +29,9 @@ type Copies struct {
 	// Dir is on a file system in memory. Such file systems are usually mounted with noexec,
 	// so programs are in ProgramDir instead.
 	Dir, ProgramDir string
-	Log             *slog.Logger
+	// EditDir records the last state.Mount.Edit of each writable file.
+	EditDir string
+	Log     *slog.Logger
 
 	mu sync.Mutex
 	// held lists the specs that are in use although no revision has them.
@@ -164,7 +166,7 @@ func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 			return nil
 		}
 	case err != nil && within(resolved(path), resolved(dir)):
-		if err := deliver(view, path, f); err != nil {
+		if err := k.deliverOnce(view, m, f); err != nil {
 			return fmt.Errorf("update %s on %s: %w", path, k.Host, err)
 		}
 		return nil
@@ -177,7 +179,7 @@ func (k *Copies) seed(c state.Cluster, m state.Mount) error {
 	if err := writeFile(path, f.Data, permissionsOf(f.BundleFile)); err != nil {
 		return fmt.Errorf("create %s on %s: %w", path, k.Host, err)
 	}
-	return nil
+	return k.deliverOnce(view, m, f)
 }
 
 // isLost reports whether recorded storage that is or contains path does not exist. Writing

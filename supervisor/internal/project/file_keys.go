@@ -26,7 +26,7 @@ const (
 
 // TraceKeys sets the provenance of the keys of a resolved spec. If the spec would replace newer values, the error
 // is an *exchange.Error. b may be nil. flagged maps each service whose image the deploy sets apart from the file
-// to the image in the sender's file, or to "".
+// to the image in the sender's file, or to "". A build of that file maps to itself.
 func (h *Host) TraceKeys(ctx context.Context, c state.Cluster, spec state.Spec, b *state.Bundle, flagged map[string]string) (state.Spec, error) {
 	if spec.Inputs == nil || h.side.Preview || !c.Supports(stateformat.ExactDeploys) {
 		return spec, nil
@@ -40,10 +40,10 @@ func (h *Host) TraceKeys(ctx context.Context, c state.Cluster, spec state.Spec, 
 		return spec, err
 	}
 	k := keyTracer{tracer: h.newTracer(c, record{}, nil, b, identify), spec: spec}
-	if k.active, err = filekeys.Of(c.Spec.Source); err != nil {
+	if k.active, err = filekeys.WithEntries(c.Spec.Source, k.id); err != nil {
 		return spec, err
 	}
-	if k.incoming, err = filekeys.Of(spec.Source); err != nil {
+	if k.incoming, err = filekeys.WithEntries(spec.Source, k.id); err != nil {
 		return spec, err
 	}
 	k.traceAll(flagged)
@@ -139,12 +139,13 @@ func (k keyTracer) traceKey(key string) {
 		return
 	}
 	known := len(k.conflicts)
-	k.next[s.key()] = k.set(s, p, id, k.flagsFor(key)...)
+	k.next[s.key()] = k.set(s, p, id, k.flagsFor(filekeys.ListOf(key))...)
 	if len(k.conflicts) == known {
 		return
 	}
 	c := &k.conflicts[known]
-	c.values = k.bothValues(key, k.active[key], k.incoming[key])
+	c.variable = filekeys.ListOf(key)
+	c.values = k.bothValues(c.variable, k.active[key], k.incoming[key])
 	if service := k.onlyInOne(key); service != "" {
 		c.variable, c.flag, c.values = service, service, ""
 	}
@@ -185,6 +186,10 @@ func (k keyTracer) bothValues(key, active, sent string) string {
 func (k keyTracer) traceFlagged(service, key, own string) {
 	p, _ := k.recorded(key)
 	image, active := undone.ImageOf(k.spec, service), undone.ImageOf(k.cluster.Spec, service)
+	if own == image {
+		// A later file keeps the build unless it names another image.
+		return
+	}
 	stale := []string{own}
 	if p.Place != byFlag {
 		stale = []string{active, own}

@@ -125,3 +125,36 @@ func TestOwnChangesAndOtherFormsAreNoConflict(t *testing.T) {
 	a.rollBack(a.spec().Revision - 1)
 	a.deploy(bob.request())
 }
+
+func TestEachEntryOfAListCounts(t *testing.T) {
+	t.Parallel()
+	const text = "services:\n  web: {image: web, environment: [MODE=a], expose: [80]}\n"
+	a := newHost(t, replicatest.New(t, "a"), "a", nil).start()
+	ann, bob := newDirectory(t, map[string]string{composeFile: text}), newDirectory(t, map[string]string{composeFile: text})
+	a.deploy(ann.request())
+	ann.edit("[MODE=a], expose: [80]", "[MODE=a, NEW=ann], expose: [80, 81]")
+	a.deploy(ann.request())
+	bob.edit("[MODE=a], expose: [80]", "[MODE=b], expose: [80, 82]")
+	a.rejected(bob.request(), "services.web.environment.NEW, services.web.expose: 81 in the cluster, unset in your file (added by someone else)")
+	bob.edit("[MODE=b], expose: [80, 82]", "{MODE: b, NEW: ann}, expose: [82, 81, 80]")
+	a.deploy(bob.request())
+}
+
+func TestTextAloneDoesNotUndoADeployedImage(t *testing.T) {
+	t.Parallel()
+	a, _ := tuned(t)
+	a.deploy(exchange.Deploy{Images: map[string]string{"web": "shop:2"}})
+	a.rejected(exchange.Deploy{Text: tunedFile}, "shop:1 in your file", "project.checkout.overwrite")
+}
+
+func TestFileMayGiveUpItsBuild(t *testing.T) {
+	t.Parallel()
+	a, repository := tuned(t)
+	repository.edit("image: shop:1", "image: shop:mine\n    build: .")
+	d := repository.request()
+	d.Images = map[string]string{"web": "shop:mine-0123456789ab"}
+	a.deploy(d)
+	a.deploy(repository.request())
+	repository.write(composeFile, tunedFile)
+	a.deploy(repository.request())
+}

@@ -129,6 +129,7 @@ func newHost(t *testing.T, k *replicatest.Cluster, name string, files map[string
 		h.write(name, text)
 	}
 	h.copies = &project.Copies{Host: name, Cluster: k, Dir: filepath.Join(t.TempDir(), "files"), ProgramDir: filepath.Join(h.stateDir, "programs"), Log: slog.New(slog.DiscardHandler)}
+	h.copies.EditDir = filepath.Join(h.stateDir, "edits")
 	return h
 }
 

@@ -99,7 +99,7 @@ func TestMissingFilesComeFromTheCluster(t *testing.T) {
 		t.Errorf("warnings %q", warnings)
 	}
 	// An older client sends only the text.
-	third, _ := a.deploy(exchange.Deploy{Text: shopFile})
+	third, _ := a.deploy(exchange.Deploy{Text: ci.read(composeFile)})
 	wantRolled(t, second, third)
 }
 

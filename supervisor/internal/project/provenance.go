@@ -454,7 +454,7 @@ func (t *tracer) rejection() error {
 	slices.Sort(flags)
 	force := "add " + strings.Join(slices.Compact(flags), " ")
 	if t.bundle.Checkout == nil {
-		force = "upgrade this client and " + force
+		force += ", which is project.checkout.overwrite in the API"
 	}
 	keep := fmt.Sprintf("copy them from %s on a host, or remove your file or variable", t.dir)
 	switch {

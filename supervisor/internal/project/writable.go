@@ -31,7 +31,7 @@ func (h *Host) keepData(ctx context.Context, c state.Cluster, b *state.Bundle, i
 		edited := (stored && old.ID != f.ID) || (!stored && disk.exists() && !bytes.Equal(f.Data, disk.data))
 		deliverable := f.Kind == state.InputSeed && remote && h.mirrors(h.path(f.Name)) && c.Supports(stateformat.ExactDeploys)
 		switch {
-		case deliverable && ((edited && stored) || h.overwrites(b, f.Name)):
+		case deliverable && ((edited && stored) || h.overwritesData(b, f.Name)):
 			if f.Replaces, err = h.replaceable(ctx, c, b, f); err != nil {
 				return nil, err
 			}
@@ -60,6 +60,12 @@ func (h *Host) keepData(ctx context.Context, c state.Cluster, b *state.Bundle, i
 	return warnings, nil
 }
 
+// overwritesData reports whether a client names the file itself. A directory in --overwrite covers no file
+// that may be data.
+func (h *Host) overwritesData(b *state.Bundle, name string) bool {
+	return slices.ContainsFunc(b.Checkout.Overwrite, func(named string) bool { return h.path(named) == h.path(name) })
+}
+
 // replaceable returns InputFile.Replaces for a client's file. It fails if a host's copy has changed too.
 func (h *Host) replaceable(ctx context.Context, c state.Cluster, b *state.Bundle, f state.InputFile) ([]state.Fingerprint, error) {
 	own := compose.FileFingerprint(f.Name, f.Data)
@@ -77,7 +83,7 @@ func (h *Host) replaceable(ctx context.Context, c state.Cluster, b *state.Bundle
 		case !there.HasContent():
 			// An instance of the active revision may be about to create the file.
 			found = append(found, compose.FileFingerprint(f.Name, old.Data))
-		case slices.Contains(old.Replaces, there), isRetained(c, f.Name, there), h.overwrites(b, f.Name) && there != state.FingerprintUnknown:
+		case slices.Contains(old.Replaces, there), isRetained(c, f.Name, there), h.overwritesData(b, f.Name) && there != state.FingerprintUnknown:
 			found = append(found, there)
 		default:
 			return nil, &exchange.Error{
@@ -174,6 +180,20 @@ func seedOf(c state.Cluster, m state.Mount) (f state.InputFile, view state.Clust
 		}
 	}
 	return state.InputFile{}, c, "", false
+}
+
+// deliverOnce delivers a mount's edit, unless it was the last one for that file on this host. Whatever the file
+// contains since then is the application's or an operator's, even if it is the earlier content again.
+func (k *Copies) deliverOnce(c state.Cluster, m state.Mount, f state.InputFile) error {
+	path := filepath.Clean(m.Source)
+	record := filepath.Join(k.EditDir, checksum([]byte(path)))
+	if string(readDisk(record).data) == m.Edit {
+		return nil
+	}
+	if err := deliver(c, path, f); err != nil {
+		return err
+	}
+	return writeFile(record, []byte(m.Edit), permissions{0o600, os.Geteuid(), os.Getegid()})
 }
 
 // deliver replaces an existing file with a revision's content, if the file is as a deploy has left it. The file

@@ -40,6 +40,9 @@ func TestEditOfAWritableFileArrives(t *testing.T) {
 	a.wantMounted("app", "/srv/app.conf", "one", 0o644)
 	a.rollBack(2)
 	a.wantMounted("app", "/srv/app.conf", "two", 0o644)
+	// The application returns to the earlier content, and restarts.
+	a.write("app.conf", "one")
+	a.wantMounted("app", "/srv/app.conf", "one", 0o644)
 }
 
 func TestWhatAContainerHasWrittenStays(t *testing.T) {
@@ -57,7 +60,7 @@ func TestWhatAContainerHasWrittenStays(t *testing.T) {
 
 	a.write("app.conf", "written again")
 	client.write("app.conf", "two")
-	a.rejected(client.request(), "has changed both")
+	a.rejected(overwriting(client.request(), "."), "has changed both")
 	d := client.request()
 	d.Project.Checkout.Overwrite = []string{"app.conf"}
 	a.deploy(d)
