@@ -47,7 +47,7 @@ func TestMigrationIsBackedUpFirst(t *testing.T) {
 			s.query(`"INSERT INTO TABLE SELECT n, 'late' FROM generate_series(101, 150) n"`, "items")
 
 			if c.stopped {
-				s.runs(0, "", "stop", s.database(), s.database()+"-migrate", s.database()+"-web")
+				s.runs(0, "", "down", "--yes")
 			}
 			next := filepath.Join(t.TempDir(), "compose.yml")
 			if err := os.WriteFile(next, []byte(file(2)), 0o600); err != nil {

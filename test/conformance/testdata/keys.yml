@@ -222,8 +222,11 @@
     update_config.failure_action: [pause, planned, '"on_failure":"pause"']
     update_config.max_failure_ratio: [0.5, planned, '"max_failure_ratio":0.5']
     update_config.monitor: [7s, planned, '"monitor":7000000000']
-    update_config.order: [stop-first, planned, '"stop_first":true']
     update_config.parallelism: [2, planned, '"parallelism":2']
+- under: services.*.deploy.update_config
+  with: {services: {web: {expose: [80]}}}
+  keys:
+    order: [stop-first, planned, '"stop_first":true']
 - under: services.*.deploy.restart_policy
   with: {services: {web: {deploy: {restart_policy: {condition: on-failure}}}, app: {image: app, depends_on: {web: {condition: service_completed_successfully}}}}}
   keys:
