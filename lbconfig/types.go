@@ -71,7 +71,7 @@ func UsualTypes() map[string]string {
 // mediaType is a line of nginx's directive "types".
 type mediaType struct{ Name, Extension string }
 
-// missingTypes returns the types that the common file adds to those of the main file.
+// missingTypes returns the types that the common file adds to the main file's.
 func (s Supplement) missingTypes() (missing []mediaType) {
 	usual := UsualTypes()
 	for extension := range strings.FieldsSeq(s.Types) {

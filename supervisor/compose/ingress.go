@@ -1,14 +1,10 @@
 package compose
 
 import (
-	"path"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -261,144 +257,6 @@ func readProtocol(r *report, p place, v *value) string {
 	}
 	return v.text
 }
-
-// ownFiles reads the operator's files that a site refers to.
-type ownFiles struct {
-	files *files
-	dir   string
-	// volumes holds the compose file's volumes, or nil if they are unknown.
-	volumes types.Volumes
-	// dropsDirs is set for a declared preview, which ignores dir unless that is granted.
-	dropsDirs bool
-}
-
-func ownFilesOf(b *builder) ownFiles {
-	own := ownFiles{files: b.files, dir: b.dir, dropsDirs: b.side.Declared != nil}
-	if b.project != nil {
-		own.volumes = b.project.Volumes
-	}
-	return own
-}
-
-// text returns a shape that embeds a file's content in the spec, so that other
-// hosts do not need the file.
-func (o ownFiles) text(at *lbconfig.Text) shape {
-	return func(r *report, p place, v *value) {
-		file(r, p, v)
-		if r.isBad(p) || r.used.exceeded {
-			return
-		}
-		data, err := o.files.read(absolute(o.dir, v.text))
-		switch {
-		case err != nil:
-			r.at(p, v, v.written()+": "+reason(err), "a file path relative to this file")
-		case strings.TrimSpace(string(data)) == "":
-			r.at(p, v, v.written()+" is empty", "a non-empty file")
-		case r.spend(p, v.pos(), len(data)):
-			*at = lbconfig.Text{File: v.text, Text: string(data)}
-		}
-	}
-}
-
-func (o ownFiles) pages(at *map[int]lbconfig.Text) shape {
-	return func(r *report, p place, v *value) {
-		all := map[int]*lbconfig.Text{}
-		known := map[string]shape{}
-		for _, status := range lbconfig.PageStatuses() {
-			all[status] = &lbconfig.Text{}
-			known[strconv.Itoa(status)] = o.text(all[status])
-		}
-		rules{closed: true, known: known}.check(r, p, v)
-		*at = map[int]lbconfig.Text{}
-		for status, text := range all {
-			if text.Text != "" {
-				(*at)[status] = *text
-			}
-		}
-	}
-}
-
-func (o ownFiles) directories(at *[]lbconfig.Files) shape {
-	return each(func(r *report, p place, v *value) {
-		if o.dropsDirs && v.get("dir") == nil && v.get("image_dir") == nil {
-			return
-		}
-		var f lbconfig.Files
-		var subpath string
-		rules{closed: true, known: map[string]shape{
-			"path":     into(&f.Path, readText),
-			"dir":      into(&f.Dir, o.directory),
-			"max_age":  into(&f.MaxAge, readDuration),
-			"fallback": into(&f.Fallback, readText),
-
-			"image_dir": into(&f.ImageDir, readImageDir),
-			"subpath":   into(&subpath, readSubpath),
-		}}.check(r, p, v)
-		if f.Dir != "" {
-			f.Dir = path.Join(f.Dir, subpath)
-		}
-		if v.kind == mapKind {
-			checkFilesEntry(r, p, v)
-		}
-		if !r.isBad(p) && f.Dir != "" && !strings.HasPrefix(f.Dir, engineVolumes) && o.files.stat(f.Dir) != nil {
-			r.warn(p.child("dir"), quotePath(f.Dir)+" does not exist yet, so its paths return 404")
-		}
-		*at = append(*at, f)
-	})
-}
-
-func checkFilesEntry(r *report, p place, v *value) {
-	const want = "path, and either dir or image_dir"
-	if v.get("path") == nil {
-		r.path(p.child("path"), "missing", want)
-	}
-	switch dir, inImage := v.get("dir"), v.get("image_dir"); {
-	case dir == nil && inImage == nil:
-		r.path(p.child("dir"), "missing", want)
-	case dir != nil && inImage != nil:
-		r.at(p.child("image_dir"), inImage, "cannot be combined with dir", want)
-	case inImage != nil && v.get("subpath") != nil:
-		r.at(p.child("subpath"), v.get("subpath"), "cannot be combined with image_dir", "the complete path in image_dir")
-	}
-}
-
-func readSubpath(r *report, p place, v *value) string {
-	subpath := readText(r, p, v)
-	if !r.isBad(p) && !filepath.IsLocal(subpath) {
-		r.at(p, v, quote(subpath)+" is not a path inside dir", "a relative path, such as app/public")
-	}
-	return subpath
-}
-
-func readImageDir(r *report, p place, v *value) string {
-	dir := readText(r, p, v)
-	if !r.isBad(p) && !path.IsAbs(dir) {
-		r.at(p, v, quote(dir)+" is not an absolute path", "a directory in the service's image, such as /app/dist")
-	}
-	return path.Clean(dir)
-}
-
-// directory resolves a path or a volume name to a directory.
-func (o ownFiles) directory(r *report, p place, v *value) string {
-	file(r, p, v)
-	if r.isBad(p) || strings.HasPrefix(v.text, ".") || strings.Contains(v.text, "/") {
-		return absolute(o.dir, v.text)
-	}
-	volume, is := o.volumes[v.text]
-	switch {
-	case o.volumes == nil:
-	case !is:
-		r.at(p, v, "no such volume: "+quote(v.text), "a volume defined in this file, or a directory such as ./"+v.text)
-	case volume.DriverOpts["device"] != "" && volume.DriverOpts["type"] == "none":
-		return filepath.Clean(volume.DriverOpts["device"])
-	case (volume.Driver != "" && volume.Driver != "local") || len(volume.DriverOpts) > 0:
-		r.at(p, v, "volume "+quote(v.text)+" is mounted only while a container uses it", "the directory that it is mounted from")
-	}
-	return engineVolumes + volume.Name + "/_data"
-}
-
-// engineVolumes is Docker's default directory for volumes.
-const engineVolumes = "/var/lib/docker/volumes/"
 
 func readStatic(at *[]lbconfig.Static) shape {
 	return each(func(r *report, p place, v *value) {

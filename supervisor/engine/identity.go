@@ -91,7 +91,7 @@ func (e *Engine) checkDirectories(ctx context.Context, storage []state.Storage) 
 }
 
 // checkMounted returns an error if a container would get an empty directory in place of a file system that is not
-// mounted. It covers the storage that has no record: that of a first start, and that which all hosts share.
+// mounted. It covers storage without a record: a first start's, and storage that all hosts share.
 func checkMounted(mounts []state.Mount) error {
 	fstab, err := os.ReadFile("/etc/fstab")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -29,10 +29,10 @@ const (
 	maxSavedLogs  = 4000
 	maxSavedTotal = 64 << 20
 	// The last minSavedPerName logs of each name come first, so that a crash loop or a frequent job displaces no
-	// other log. Earlier logs stay while those of the name have at most maxSavedBytes, in blocks of blockSize.
+	// other log. Earlier logs stay while the name's logs have at most maxSavedBytes, in blocks of blockSize.
 	minSavedPerName = 10
 	blockSize       = 4096
-	// gapEnding ends the name of an empty file whose time is that of the last removed log of its series.
+	// gapEnding ends the name of an empty file that has the time of the last removed log of its series.
 	// The file stays for gapRetention, as long as the events that lead to the series.
 	gapEnding    = "@gap"
 	gapRetention = 14 * 24 * time.Hour

@@ -154,7 +154,7 @@ func TestCacheFollowsTheRelease(t *testing.T) {
 			deploy.exits(0, "is healthy")
 			break
 		}
-		// A page of the new release may get its script from an old instance, which nobody may keep.
+		// A page of the new release may get its script from an old instance, and no cache may keep that.
 		if _, page := s.fetchFrom("", "/"); page == "2" {
 			if response, script := s.fetchFrom("", "/assets/app.js?v=2"); script != "2" && response.Header.Get("Cache-Control") != "no-cache" {
 				t.Fatalf("a new page got the old script with %v", response.Header)

@@ -112,7 +112,7 @@ func (r *refresher) check(name string) (exists, due bool, err error) {
 	sum, written, err := r.identify(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		// A volume with stale assets has never had those of the later images.
+		// A volume with stale assets has never had the assets of the later images.
 		return false, f.Add || (f.Asset && len(r.stale) > 0), nil
 	case err != nil:
 		return false, false, err

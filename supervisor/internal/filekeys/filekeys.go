@@ -17,7 +17,7 @@ import (
 func Of(text string) (map[string]string, error) { return read(text, nil) }
 
 // WithEntries is like Of, but each entry of a list whose order does not matter is a key of its own. Such a key
-// is that of the list, followed by the entry's ID in brackets.
+// is the list's key, followed by the entry's ID in brackets.
 func WithEntries(text string, id func(entry []byte) string) (map[string]string, error) {
 	return read(text, id)
 }

@@ -23,7 +23,7 @@ import (
 type request struct {
 	entry lbconfig.Files
 	place hostfiles.Place
-	// name is the request's path after that of the entry.
+	// name is the request's path after the entry's path.
 	name   string
 	reader user
 	// redirects is set if a directory without a slash is redirected. An application gets the request otherwise.
