@@ -378,7 +378,7 @@ func TestSimMaintenance(t *testing.T) {
 // Nothing else would place the single instance of web on a host that has returned.
 func TestSimMaintenanceProvesEachHost(t *testing.T) {
 	project := dataProject(map[string]string{"db": "[data:" + postgresDirectory + "]"})
-	project = project.with(composeKeys{"services.web.image": "web:1", "services.web.deploy.replicas": "1"})
+	project = project.with(composeKeys{"services.web.image": "web:1", "services.web.deploy.replicas": "1", "services.web.expose": "[80]"})
 	for update, want := range map[string]map[state.EventKind]int{
 		"/bin/true":   {state.EventHostRebooting: 3, state.EventHostMaintained: 3, state.EventMaintenanceFinished: 1},
 		harmfulUpdate: {state.EventHostRebooting: 1, state.EventHostMaintained: 0, state.EventInstanceFailed: 3},
