@@ -118,7 +118,7 @@ func (r *refresher) check(name string) (exists, due bool, err error) {
 		return false, false, err
 	case sum == f.Sum || f.Keep:
 		return true, false, nil
-	case sum != "" && (sum == written || slices.Contains(f.Replaces, sum)), r.stale[name] && r.isOlderThanItsCopy(name):
+	case sum != "" && (sum == written || slices.Contains(f.Replaces, sum)), r.stale[name] && r.isFromFirstFill(name):
 		return true, true, nil
 	}
 	if len(r.kept) < maxRefreshNotes {

@@ -176,3 +176,22 @@ func TestFirstRefreshReplacesTheAssetsOfAnUnknownImage(t *testing.T) {
 		t.Errorf("after a restore, the volume has %v, want %v", got, want)
 	}
 }
+
+func TestOnlyDockersFirstFillLooksStale(t *testing.T) {
+	volume := fileTimes{created: time.Unix(1e9, 5e8)}
+	for name, c := range map[string]struct {
+		created, modified time.Duration
+		want              bool
+	}{
+		"copied from an image":                 {2 * time.Second, -time.Minute, true},
+		"written in place":                     {2 * time.Second, time.Hour, false},
+		"sent with docker cp":                  {5 * time.Second, 4 * time.Second, false},
+		"sent in the volume's first second":    {0, -time.Second / 2, false},
+		"unpacked later, with an earlier date": {time.Hour, -time.Hour, false},
+	} {
+		file := fileTimes{created: volume.created.Add(c.created), modified: volume.created.Add(c.modified)}
+		if got := file.isFromFirstFillOf(volume); got != c.want {
+			t.Errorf("a file that was %s: got %t", name, got)
+		}
+	}
+}
