@@ -26,7 +26,7 @@ func knownDefects() map[string]defect {
 			"A host that returns from a partition binds sticky clients to its own instances, and the other hosts move those clients.",
 			inTurn(3, siteProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, sticky: {cookie: session}}"}),
 				// The defect needs a race, which not every return has.
-				slices.Repeat([]step{{action: "partition", service: "web", during: atRest, lasts: 90 * time.Second}}, 6)...),
+				slices.Repeat([]step{{action: "partition", service: "web", during: atRest, lasts: 90 * time.Second}}, 24)...),
 		},
 	}
 }
