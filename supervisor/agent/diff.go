@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -234,7 +233,7 @@ func diffRunning(want state.Cluster, here Local, op Op) (Op, bool) {
 		op.Kind = OpFail
 		op.Why = ownerRestarted
 		op.Container.Stopped = true
-	case hooks.AwaitsPostStart(want, i):
+	case state.AwaitsPostStart(want, i):
 		op.Kind = OpPostStart
 	case i.Returning():
 		op.Kind = OpUnpark

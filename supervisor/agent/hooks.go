@@ -27,7 +27,7 @@ func (a *Agent) postStart(ctx context.Context, c state.Cluster, op Op) error {
 		defer cancel()
 		for awaited.Err() == nil {
 			now, changed := a.Replica.Current()
-			if i, _ := now.Instances.Get(op.Instance.ID); !hooks.AwaitsPostStart(now, i) {
+			if i, _ := now.Instances.Get(op.Instance.ID); !state.AwaitsPostStart(now, i) {
 				return
 			}
 			select {
@@ -143,7 +143,7 @@ func (a *Agent) preStop(ctx context.Context, s state.Service, op Op) error {
 // returned function waits for that attempt.
 func (a *Agent) preStopOnce(ctx context.Context, s state.Service, op Op) (wait func(), err error) {
 	var recorder sync.WaitGroup
-	if !hooks.AwaitsPreStop(s, op.Instance) {
+	if !state.AwaitsPreStop(s, op.Instance) {
 		return recorder.Wait, nil
 	}
 	if err := a.preStop(ctx, s, op); err != nil {
@@ -160,7 +160,7 @@ func (a *Agent) preStopOnce(ctx context.Context, s state.Service, op Op) (wait f
 // postRestart runs the post_start hooks of a container that this host has restarted without a leader. A stateful
 // instance may be recovering its data, so its hook is retried until the timeout.
 func (a *Agent) postRestart(ctx context.Context, c state.Cluster, op Op) error {
-	if op.Instance.Role == state.RoleStandby || hooks.AwaitsPostStart(c, op.Instance) {
+	if op.Instance.Role == state.RoleStandby || state.AwaitsPostStart(c, op.Instance) {
 		return nil
 	}
 	list := hooks.Exec(a.RunHook).PostStart(definitionOf(c, op.Instance, op.Container), op.Container.ID)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/supervisor/tick"
@@ -74,7 +73,7 @@ func (m *monitors) follow(ctx context.Context, c state.Cluster, l Local) {
 			m.agent.view.unmark(i.ID)
 			continue
 		}
-		if (i.Phase != state.Starting && i.Phase != state.Ready) || hooks.AwaitsPostStart(c, i) {
+		if (i.Phase != state.Starting && i.Phase != state.Ready) || state.AwaitsPostStart(c, i) {
 			continue
 		}
 		if i.Returning() || (i.Role == state.RoleSpare && i.Phase == state.Ready) {

@@ -18,7 +18,7 @@ import (
 	"github.com/docker/docker/api/types/registry"
 
 	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/release"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // credentials returns the encoded credentials that docker login has stored on
@@ -193,7 +193,7 @@ func Unique(image, id string) string {
 type Names struct{ *Engine }
 
 // Look implements release.Names. It also tags the image with its pinned name.
-func (n Names) Look(ctx context.Context, name string) (found release.Named, ok bool, err error) {
+func (n Names) Look(ctx context.Context, name string) (found state.NamedImage, ok bool, err error) {
 	short, cancel := n.withTimeout(ctx)
 	defer cancel()
 	i, err := n.api().ImageInspect(short, name)

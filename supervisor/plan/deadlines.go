@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -65,7 +64,7 @@ func (r *round) overdue(services []string, began time.Time) string {
 			last = later(last, r.Observation.began)
 		}
 		queued = queued || r.isQueued(s)
-		inHooks := hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)
+		inHooks := state.PostStartTimeout(s) + state.PreStopTimeout(s)
 		timeouts = max(timeouts, s.StartTimeout()+s.Update.Delay+s.Update.Monitor+s.RequestDrain()+s.GracePeriod()+inHooks)
 	}
 	limit := progressDeadline + timeouts

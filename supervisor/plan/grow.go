@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
@@ -129,7 +128,7 @@ func awaitsStart(c state.Cluster, s state.Service) string {
 		}
 		for i := range c.Replicas(d.Service) {
 			startSuffices := !d.Healthy && i.Phase == state.Starting
-			up = up || i.Phase == state.Ready || (startSuffices && !hooks.AwaitsPostStart(c, i))
+			up = up || i.Phase == state.Ready || (startSuffices && !state.AwaitsPostStart(c, i))
 		}
 		if why := stopped(c, d.Service); !up && why != "" {
 			return "waiting for " + d.Service + ": " + why

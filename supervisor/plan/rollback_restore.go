@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
 
@@ -250,6 +249,6 @@ func rollbackIsStuck(d *draft, s state.Service) bool {
 	if failed(s.Name) || (p.Stage == state.StageDependencies && slices.ContainsFunc(dependencies(d.Cluster.Spec, s.Name), failed)) {
 		return true
 	}
-	timeouts := s.StartTimeout() + s.Update.Delay + s.Drain + s.GracePeriod() + hooks.PostStartTimeout(s) + hooks.PreStopTimeout(s)
+	timeouts := s.StartTimeout() + s.Update.Delay + s.Drain + s.GracePeriod() + state.PostStartTimeout(s) + state.PreStopTimeout(s)
 	return d.elapsed(later(later(ro.Began, ro.Resumed), p.Since), restorePatience+timeouts)
 }

@@ -114,7 +114,7 @@ func TestDeployPullsTagsAgain(t *testing.T) {
 		}
 		// The host has neither the pinned image nor a newer creation time to go by.
 		pin := state.Pin{Image: image + "-" + pushed, Digest: "sha256:" + pushed}
-		pulled, local[image] = append(pulled, image), release.Named{Pin: pin}
+		pulled, local[image] = append(pulled, image), state.NamedImage{Pin: pin}
 		return pin, nil
 	}
 	for _, step := range []struct {

@@ -5,22 +5,15 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/supervisord/supervisord/supervisor/state"
 )
-
-// Named is the image that a name resolves to on this host.
-type Named struct {
-	Pin     state.Pin
-	Created time.Time
-}
 
 // Names resolves image names on this host.
 type Names interface {
 	// Look resolves an image name. It returns false if this host has no such
 	// image.
-	Look(ctx context.Context, name string) (n Named, ok bool, err error)
+	Look(ctx context.Context, name string) (n state.NamedImage, ok bool, err error)
 	// Fetch ensures that an image is on this host.
 	Fetch(ctx context.Context, name string) error
 }
@@ -75,7 +68,7 @@ func (p Pins) Pin(ctx context.Context, c state.Cluster, spec state.Spec, again f
 func (p Pins) pinNew(ctx context.Context, image string) state.Pin {
 	err := p.Names.Fetch(ctx, image)
 	if err == nil {
-		var n Named
+		var n state.NamedImage
 		if n, _, err = p.Names.Look(ctx, image); err == nil {
 			return n.Pin
 		}

@@ -13,9 +13,9 @@ import (
 )
 
 // shelf maps image names to this host's images.
-type shelf map[string]release.Named
+type shelf map[string]state.NamedImage
 
-func (s shelf) Look(_ context.Context, name string) (release.Named, bool, error) {
+func (s shelf) Look(_ context.Context, name string) (state.NamedImage, bool, error) {
 	n, ok := s[name]
 	return n, ok, nil
 }
@@ -30,7 +30,7 @@ func (s shelf) Fetch(_ context.Context, name string) error {
 // put tags an image with name. The image can also be found under its pinned
 // name, own.
 func (s shelf) put(name, own string, created time.Time) {
-	n := release.Named{Pin: state.Pin{Image: own}, Created: created}
+	n := state.NamedImage{Pin: state.Pin{Image: own}, Created: created}
 	s[name], s[own] = n, n
 }
 
@@ -101,8 +101,8 @@ func TestSameImageKeepsPinAcrossImageStores(t *testing.T) {
 	}
 	first := pinOn(shelf{"db:16": {Pin: state.Pin{Image: "db:16-classic", Digest: "sha256:1"}}})
 	k.Must(t, state.SetSpec{Spec: first, By: "a test"})
-	copied := release.Named{Pin: state.Pin{Image: "db:16-containerd"}}
-	pulled := release.Named{Pin: state.Pin{Image: "db:16-containerd", Digest: "sha256:1"}, Created: time.Now().AddDate(100, 0, 0)}
+	copied := state.NamedImage{Pin: state.Pin{Image: "db:16-containerd"}}
+	pulled := state.NamedImage{Pin: state.Pin{Image: "db:16-containerd", Digest: "sha256:1"}, Created: time.Now().AddDate(100, 0, 0)}
 	for name, images := range map[string]shelf{
 		"copied from another host": {"db:16": copied, "db:16-classic": copied},
 		"pulled from the registry": {"db:16": pulled},

@@ -17,8 +17,10 @@ func specWith(project string, k state.Container) state.Spec {
 // noTags is a host that has no tags.
 type noTags struct{}
 
-func (noTags) Look(context.Context, string) (Named, bool, error) { return Named{}, false, nil }
-func (noTags) Fetch(context.Context, string) error               { return nil }
+func (noTags) Look(context.Context, string) (state.NamedImage, bool, error) {
+	return state.NamedImage{}, false, nil
+}
+func (noTags) Fetch(context.Context, string) error { return nil }
 
 func TestOnlyProductionFetchesImagesUnderItsTags(t *testing.T) {
 	const production = "acme/web:1-aaaaaaaaaaaa"
@@ -61,15 +63,15 @@ func TestOnlyProductionFetchesImagesUnderItsTags(t *testing.T) {
 	}
 }
 
-type localTags map[string]Named
+type localTags map[string]state.NamedImage
 
-func (l localTags) Look(_ context.Context, name string) (Named, bool, error) {
+func (l localTags) Look(_ context.Context, name string) (state.NamedImage, bool, error) {
 	return l[name], true, nil
 }
 func (localTags) Fetch(context.Context, string) error { return nil }
 
 func TestSideProjectDoesNotDowngradeProduction(t *testing.T) {
-	active := Named{Pin: state.Pin{Image: "web:1-aaaaaaaaaaaa"}, Created: time.Now()}
+	active := state.NamedImage{Pin: state.Pin{Image: "web:1-aaaaaaaaaaaa"}, Created: time.Now()}
 	staged := state.Pin{Image: "web:1-bbbbbbbbbbbb"}
 	var c state.Cluster
 	spec := specWith("staging", state.Container{Named: "web:1", Image: staged.Image})
@@ -83,8 +85,8 @@ func TestSideProjectDoesNotDowngradeProduction(t *testing.T) {
 }
 
 func TestProductionsTagOnAnotherHostDoesNotDowngradeStaging(t *testing.T) {
-	old := Named{Pin: state.Pin{Image: "web:1-aaaaaaaaaaaa"}, Created: time.Now()}
-	staged := Named{Pin: state.Pin{Image: "web:1-bbbbbbbbbbbb"}, Created: old.Created.Add(time.Hour)}
+	old := state.NamedImage{Pin: state.Pin{Image: "web:1-aaaaaaaaaaaa"}, Created: time.Now()}
+	staged := state.NamedImage{Pin: state.Pin{Image: "web:1-bbbbbbbbbbbb"}, Created: old.Created.Add(time.Hour)}
 	k := state.Container{Named: "web:1", Image: old.Pin.Image}
 	c := state.Cluster{Spec: specWith("", k)}
 	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a"}).Put("b", state.Host{Name: "b"})

@@ -1,5 +1,7 @@
 package state
 
+import "time"
+
 // The types and the command in this file require stateformat.Work.
 
 // EventHookFailed reports a hook whose failure does not fail its instance.
@@ -46,4 +48,41 @@ func redactedHooks(hooks []Hook) (all []Hook) {
 		all = append(all, h)
 	}
 	return all
+}
+
+// AwaitsPostStart reports whether an instance has started and its post_start hooks have yet to finish.
+// docker compose has run the hooks of an adopted container, and a standby is read-only.
+func AwaitsPostStart(c Cluster, i Instance) bool {
+	if i.Phase != Starting || i.PostStartDone || i.Returning() || i.Role == RoleStandby {
+		return false
+	}
+	own, _ := c.OwnDefinition(i)
+	return len(own.Container.PostStart) > 0
+}
+
+// AwaitsPreStop reports whether the pre_stop hooks of the definition s must run before an instance stops. A stateful
+// instance that has failed may have been replaced elsewhere, so nothing may delay its stop.
+func AwaitsPreStop(s Service, i Instance) bool {
+	outstanding := len(s.Container.PreStop) > 0 && !i.PreStopDone
+	return outstanding && i.Role != RoleStandby && (!s.Stateful || i.Phase != Failed)
+}
+
+// PostStartTimeout returns the time that all post_start hooks of an instance have together, or 0 if it has none.
+func PostStartTimeout(s Service) time.Duration {
+	if len(s.Container.PostStart) == 0 {
+		return 0
+	}
+	return s.StartTimeout()
+}
+
+// minPreStop is the shortest timeout of pre_stop. It equals the longest grace period of a preview, for whose
+// memory production may be waiting.
+const minPreStop = 30 * time.Second
+
+// PreStopTimeout is like PostStartTimeout. The grace period starts afterward, as in docker compose.
+func PreStopTimeout(s Service) time.Duration {
+	if len(s.Container.PreStop) == 0 {
+		return 0
+	}
+	return max(s.GracePeriod(), minPreStop)
 }

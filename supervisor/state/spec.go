@@ -413,3 +413,9 @@ func (c Container) Source() string {
 	}
 	return c.Image + "@" + c.Digest
 }
+
+// NamedImage is the image that a name resolves to on one host.
+type NamedImage struct {
+	Pin     Pin
+	Created time.Time
+}

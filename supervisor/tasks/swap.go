@@ -14,7 +14,6 @@ import (
 	"github.com/supervisord/supervisord/internal/ctxtime"
 	"github.com/supervisord/supervisord/internal/durable"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/hooks"
 	"github.com/supervisord/supervisord/supervisor/internal/storage/swapcommit"
 	"github.com/supervisord/supervisord/supervisor/plan"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -356,7 +355,7 @@ func (sw swapper) vacateStorage(ctx context.Context, t state.Task, storage []sta
 			return nil
 		}
 		for _, i := range left {
-			if s, _ := c.Service(i.Service); time.Since(began) > stopAllowance+s.Drain+s.GracePeriod()+hooks.PreStopTimeout(s) {
+			if s, _ := c.Service(i.Service); time.Since(began) > stopAllowance+s.Drain+s.GracePeriod()+state.PreStopTimeout(s) {
 				return fmt.Errorf("%s has not stopped, so nothing was changed", i.Name)
 			}
 		}

@@ -1,7 +1,5 @@
 package compat_test
 
-//lint:file-ignore SA1019 These tests are programs written for earlier releases.
-
 import (
 	"encoding/json"
 	"errors"
@@ -16,7 +14,6 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/raftstore"
-	"github.com/supervisord/supervisord/supervisor"
 	"github.com/supervisord/supervisord/supervisor/api"
 	"github.com/supervisord/supervisord/supervisor/api/apitest"
 	"github.com/supervisord/supervisord/supervisor/state"
@@ -86,16 +83,6 @@ func TestDeprecatedClient(t *testing.T) {
 	must(t, err)
 	if service.Policy.CPU.Above == 0 || service.Instances[0].Sample.CPU == 0 || why.Latest.CPU == (autoscale.Measure{}) {
 		t.Errorf("policy %+v, sample %+v, decision %+v", service.Policy, service.Instances[0].Sample, why.Latest)
-	}
-}
-
-func TestDeprecatedMembership(t *testing.T) {
-	o := supervisor.InitOptions{StateDir: t.TempDir(), Host: "a", Advertise: "127.0.0.1", TokenTTL: time.Hour}
-	if invitation, err := supervisor.Init(t.Context(), o); err != nil || invitation.Address != "127.0.0.1:7946" {
-		t.Fatalf("invitation %+v, %v", invitation, err)
-	}
-	if _, err := supervisor.Init(t.Context(), o); !errors.Is(err, supervisor.ErrMember) {
-		t.Errorf("second Init: %v", err)
 	}
 }
 

@@ -197,8 +197,8 @@ func TestServiceKeepsItsLastBuild(t *testing.T) {
 // noImages is a host without images.
 type noImages struct{ images }
 
-func (noImages) Look(context.Context, string) (release.Named, bool, error) {
-	return release.Named{}, false, nil
+func (noImages) Look(context.Context, string) (state.NamedImage, bool, error) {
+	return state.NamedImage{}, false, nil
 }
 
 func TestDryRunHasTheWarningsOfTheDeploy(t *testing.T) {

@@ -244,8 +244,8 @@ x-supervisor: {nginx: {trusted_proxies: [127.0.0.1/32]}}`})
 // tags is a host that has every image.
 type tags struct{ images }
 
-func (tags) Look(_ context.Context, name string) (release.Named, bool, error) {
-	return release.Named{Pin: state.Pin{Image: name + "-0123456789ab"}}, true, nil
+func (tags) Look(_ context.Context, name string) (state.NamedImage, bool, error) {
+	return state.NamedImage{Pin: state.Pin{Image: name + "-0123456789ab"}}, true, nil
 }
 
 func (n tags) pins() release.Pins { return release.Pins{Names: n} }

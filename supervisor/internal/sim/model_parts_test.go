@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/release"
+	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // MachineUse implements node.HostHealth.
@@ -41,6 +41,6 @@ type simImages struct{}
 func (simImages) Fetch(context.Context, string) error { return nil }
 
 // Look implements release.Names.
-func (simImages) Look(context.Context, string) (release.Named, bool, error) {
-	return release.Named{}, false, nil
+func (simImages) Look(context.Context, string) (state.NamedImage, bool, error) {
+	return state.NamedImage{}, false, nil
 }

@@ -1,4 +1,4 @@
-// Package hooks decides when the post_start and pre_stop commands of a service are due, and runs them.
+// Package hooks runs the post_start and pre_stop commands of a service.
 package hooks
 
 import (
@@ -14,43 +14,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/internal/redact"
 	"github.com/supervisord/supervisord/supervisor/state"
 )
-
-// AwaitsPostStart reports whether an instance has started and its post_start hooks have yet to finish.
-// docker compose has run the hooks of an adopted container, and a standby is read-only.
-func AwaitsPostStart(c state.Cluster, i state.Instance) bool {
-	if i.Phase != state.Starting || i.PostStartDone || i.Returning() || i.Role == state.RoleStandby {
-		return false
-	}
-	own, _ := c.OwnDefinition(i)
-	return len(own.Container.PostStart) > 0
-}
-
-// AwaitsPreStop reports whether the pre_stop hooks of the definition s must run before an instance stops. A stateful
-// instance that has failed may have been replaced elsewhere, so nothing may delay its stop.
-func AwaitsPreStop(s state.Service, i state.Instance) bool {
-	outstanding := len(s.Container.PreStop) > 0 && !i.PreStopDone
-	return outstanding && i.Role != state.RoleStandby && (!s.Stateful || i.Phase != state.Failed)
-}
-
-// PostStartTimeout returns the time that all post_start hooks of an instance have together, or 0 if it has none.
-func PostStartTimeout(s state.Service) time.Duration {
-	if len(s.Container.PostStart) == 0 {
-		return 0
-	}
-	return s.StartTimeout()
-}
-
-// minPreStop is the shortest timeout of pre_stop. It equals the longest grace period of a preview, for whose
-// memory production may be waiting.
-const minPreStop = 30 * time.Second
-
-// PreStopTimeout is like PostStartTimeout. The grace period starts afterward, as in docker compose.
-func PreStopTimeout(s state.Service) time.Duration {
-	if len(s.Container.PreStop) == 0 {
-		return 0
-	}
-	return max(s.GracePeriod(), minPreStop)
-}
 
 // Exec runs a hook in a container and returns its exit code. If ctx is canceled, the command keeps running.
 type Exec func(ctx context.Context, container string, h state.Hook, output io.Writer) (exitCode int, err error)
@@ -71,12 +34,12 @@ type List struct {
 
 // PostStart returns the post_start hooks of a container.
 func (exec Exec) PostStart(s state.Service, container string) *List {
-	return &List{exec, "post_start", container, s.Container.Environment, s.Container.PostStart, PostStartTimeout(s)}
+	return &List{exec, "post_start", container, s.Container.Environment, s.Container.PostStart, state.PostStartTimeout(s)}
 }
 
 // PreStop returns the pre_stop hooks of a container.
 func (exec Exec) PreStop(s state.Service, container string) *List {
-	return &List{exec, "pre_stop", container, s.Container.Environment, s.Container.PreStop, PreStopTimeout(s)}
+	return &List{exec, "pre_stop", container, s.Container.Environment, s.Container.PreStop, state.PreStopTimeout(s)}
 }
 
 // Run runs the hooks in order until one fails. The next call starts with that hook.

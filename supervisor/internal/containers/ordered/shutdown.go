@@ -44,7 +44,7 @@ func (s *Shutdown) Plan(c state.Cluster, containers []agent.Container) bool {
 		}
 	}
 	for _, first := range all {
-		needed := hooks.AwaitsPreStop(first.service, first.instance)
+		needed := state.AwaitsPreStop(first.service, first.instance)
 		for _, next := range all {
 			ordered := next.instance.Owner == first.instance.ID || depends.On(c, first.instance, next.instance.Service)
 			// Instances of different revisions can depend on each other.
@@ -94,7 +94,7 @@ func (s *Shutdown) stop(ctx context.Context, k *stop) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if hooks.AwaitsPreStop(k.service, k.instance) {
+	if state.AwaitsPreStop(k.service, k.instance) {
 		if k.container.Paused {
 			err = s.Engine.Unpause(ctx, k.container.ID)
 		}

@@ -1,0 +1,175 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/lbconfig/nginx"
+	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/engine/relays"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/images"
+	"github.com/supervisord/supervisord/supervisor/internal/containers/keep"
+	"github.com/supervisord/supervisord/supervisor/membership"
+	"github.com/supervisord/supervisord/supervisor/network"
+	"github.com/supervisord/supervisord/supervisor/relay"
+	"github.com/supervisord/supervisord/supervisor/release"
+	"github.com/supervisord/supervisord/supervisor/sample"
+	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/supervisor/tasks"
+)
+
+// The daemon's components do not import each other. Each declares what it needs
+// in its own terms, and the adapters in this file translate between them.
+
+// obtain returns the function that Docker's client uses to fetch missing images
+// from other hosts or a registry.
+func obtain(fetch func(context.Context, string) error) func(ctx context.Context, ref string) error {
+	shared := &sharedFetch{fetch: fetch, active: map[string]*imageTransfer{}}
+	return func(ctx context.Context, ref string) error {
+		err := shared.do(ctx, ref)
+		if errors.Is(err, images.ErrSilent) {
+			return unavailableError{err}
+		}
+		return err
+	}
+}
+
+// unavailableError marks an error that is not attributed to a service or
+// release.
+type unavailableError struct{ error }
+
+// Is makes errors.Is match agent.ErrUnavailable.
+func (unavailableError) Is(target error) bool { return target == agent.ErrUnavailable }
+
+// Unwrap returns the underlying error.
+func (e unavailableError) Unwrap() error { return e.error }
+
+// pull pulls a tag from its registry and returns the image that it now names.
+func (s *Daemon) pull(ctx context.Context, image string) (state.Pin, error) {
+	fetch := &images.Fetcher{Host: s.options.Host, Engine: s.engine, Pulls: &s.pulls}
+	if err := fetch.Pull(ctx, image); err != nil {
+		return state.Pin{}, err
+	}
+	found, _, err := engine.Names{Engine: s.engine}.Look(ctx, image)
+	return found.Pin, err
+}
+
+// imageEnvironment returns the variables that an image defines, or nil if it cannot be read.
+func (s *Daemon) imageEnvironment(ctx context.Context, image string) []string {
+	env, err := engine.Names{Engine: s.engine}.Environment(ctx, image)
+	if err != nil {
+		s.options.Log.WarnContext(ctx, "cannot read the database version from an image, using its tag", "image", image, "err", err)
+	}
+	return env
+}
+
+// databaseContainers adapts Docker for the components that run database clients
+// in this host's containers.
+type databaseContainers struct{ *engine.Engine }
+
+var _ tasks.Containers = databaseContainers{}
+
+// Run implements tasks.Containers and databases.Containers.
+func (d databaseContainers) Run(ctx context.Context, id string, c dump.Command) (int, error) {
+	code, err := d.Engine.Run(ctx, id, engine.Command(c))
+	if errors.Is(err, engine.ErrNotRunning) {
+		err = fmt.Errorf("%w: %w", tasks.ErrNotRunning, err)
+	}
+	return code, err
+}
+
+// StartScratch implements tasks.Containers.
+func (d databaseContainers) StartScratch(ctx context.Context, s tasks.Scratch) (id string, err error) {
+	return d.Engine.StartScratch(ctx, engine.Scratch(s))
+}
+
+// removeImage adapts image removal for images.GC.
+func removeImage(e *engine.Engine) func(ctx context.Context, image string) error {
+	return func(ctx context.Context, image string) error {
+		err := e.RemoveImage(ctx, image)
+		if errors.Is(err, engine.ErrImageUsed) {
+			return fmt.Errorf("%w: %w", images.ErrUsed, err)
+		}
+		return err
+	}
+}
+
+// engineStats returns Docker's stats stream as a sample source, for containers
+// whose cgroups cannot be read.
+func engineStats(e *engine.Engine) sample.Source {
+	return sample.SourceFunc(func(ctx context.Context, container string, f func(sample.Reading)) error {
+		return e.StatsStream(ctx, container, func(r engine.Stat) { f(sample.Reading(r)) })
+	})
+}
+
+// engineLogs adapts container logs for instances.Local.
+func engineLogs(e *engine.Engine) func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error {
+	return func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error {
+		o := engine.LogOptions{Follow: q.Follow, Since: q.Since, Tail: q.Tail, Timestamps: q.Timestamps}
+		return e.Logs(ctx, container, o, stdout, stderr)
+	}
+}
+
+// nginxIn adapts a Docker container to nginx.Container, translating its errors.
+type nginxIn struct{ *engine.Named }
+
+// Signal implements nginx.Container.
+func (c nginxIn) Signal(ctx context.Context, signal string) error {
+	err := c.Named.Signal(ctx, signal)
+	if errors.Is(err, engine.ErrNotRunning) {
+		return fmt.Errorf("%w: %w", nginx.ErrNotRunning, err)
+	}
+	return err
+}
+
+// relays returns the runner of relay containers, which contain only this
+// binary.
+func (s *Daemon) relays() *relays.Engine {
+	return &relays.Engine{Host: s.options.Docker, Dirs: relay.Dirs(filepath.Join(s.options.StateDir, "links"))}
+}
+
+// networkOptions returns the options of the component that connects to services
+// on other hosts.
+func (s *Daemon) networkOptions(e *relays.Engine) *network.Options {
+	return &network.Options{
+		Engine: e, Control: e.Dirs, Identity: membership.IdentityPath(s.options.StateDir),
+		Ports: sample.Listening,
+	}
+}
+
+// metricCommands runs the commands that print application metrics.
+type metricCommands struct{ *engine.Engine }
+
+// Run implements appmetric.Runtime.
+func (m metricCommands) Run(ctx context.Context, container string, argv []string, stdout, stderr io.Writer) (int, error) {
+	return m.Engine.Run(ctx, container, engine.Command{Argv: argv, Stdout: stdout, Stderr: stderr})
+}
+
+// imageSource serves this host's images to other hosts.
+type imageSource struct {
+	*engine.Engine
+	*images.Tracker
+	copies keep.Store
+}
+
+// releaseBackend deploys compose files and reports the progress of image pulls.
+type releaseBackend struct {
+	*release.Releases
+	images.Overview
+	// awaitsProject reports whether the daemon was started without a project.
+	awaitsProject func() bool
+	// file is the path of the compose file.
+	file string
+}
+
+// SetAutoscale edits a service's x-autoscale in the text of the compose file.
+func (b releaseBackend) SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error) {
+	return compose.SetAutoscale(filepath.Base(b.file), text, service, values)
+}

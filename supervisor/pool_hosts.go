@@ -1,0 +1,100 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/engine/relays"
+	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/supervisor/internal/pool"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/checks"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/hetzner"
+	"github.com/supervisord/supervisord/supervisor/internal/pool/program"
+	"github.com/supervisord/supervisord/supervisor/peer"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// runningBinary remains the running build even if an upgrade has replaced the file.
+const runningBinary = "/proc/self/exe"
+
+// poolHandoverTimeout is the timeout for copying a pool host's logs and images.
+const poolHandoverTimeout = 5 * time.Minute
+
+func (s *Daemon) bootstrapSource() bootstrap.Source {
+	o := s.options
+	return bootstrap.Source{Host: o.Host, Binary: s.binary, Settings: bootstrap.Settings{
+		WAN: o.WAN, HostGrace: o.HostGrace, ProjectSubnets: o.ProjectSubnets,
+		NginxReload: o.Nginx.AlwaysReload, NginxListen: o.Nginx.Listen, NginxListenTLS: o.Nginx.ListenTLS,
+	}}
+}
+
+// newChecks returns this host's part in a rehearsal. It needs the cluster port.
+func (s *Daemon) newChecks(own *relays.Engine) *checks.Host {
+	return &checks.Host{
+		Name: s.options.Host, Engine: relays.Checks{Relays: own}, Ping: s.engine.Ping, Fetch: s.engine.Fetch,
+		Dial: func(ctx context.Context, address string) error {
+			c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+			if err != nil {
+				return err
+			}
+			return c.Close()
+		},
+		Call: func(ctx context.Context, address string, step peer.CheckStep) error {
+			client := s.wire.Client()
+			defer client.CloseIdleConnections()
+			err := peer.NewClient(client).Check(ctx, address, step)
+			// The message names the host that failed, which need not be the host that responded.
+			if remote, ok := errors.AsType[*exchange.RemoteError](err); ok {
+				return errors.New(remote.Message)
+			}
+			return err
+		},
+	}
+}
+
+// handOverPoolHost copies a drained pool host's logs and images to this host. It can be repeated.
+func (s *Daemon) handOverPoolHost(ctx context.Context, name string) error {
+	c, _ := s.replica.Current()
+	h, known := c.Hosts.Get(name)
+	if !known || s.wire == nil {
+		return fmt.Errorf("host %s is not part of the cluster", name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, poolHandoverTimeout)
+	defer cancel()
+	return errors.Join(s.copySavedLogs(ctx, h), s.fetcher.CopyRetained(ctx, h, engine.HasPinned(s.engine)))
+}
+
+func (s *Daemon) copySavedLogs(ctx context.Context, h state.Host) error {
+	client := s.wire.Client()
+	defer client.CloseIdleConnections()
+	from, to := io.Pipe()
+	var sender sync.WaitGroup
+	var sendErr error
+	sender.Go(func() {
+		sendErr = peer.NewClient(client).ExportLogs(ctx, h.Peer, to)
+		to.CloseWithError(sendErr)
+	})
+	err := s.logs.Import(h.Name, from)
+	from.CloseWithError(err)
+	sender.Wait()
+	if err = cmp.Or(err, sendErr); err != nil {
+		return fmt.Errorf("copy the saved logs of %s: %w", h.Name, err)
+	}
+	return nil
+}
+
+// openProvider implements pool.Manager.Open.
+func (s *Daemon) openProvider(spec state.Spec, owner string) (pool.Provider, error) {
+	if spec.HostPool.Hetzner != nil {
+		return hetzner.Open(spec, owner)
+	}
+	return program.Provider{Command: spec.HostPool.Exec, Log: s.options.Log.With("part", "pool")}, nil
+}

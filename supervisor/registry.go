@@ -1,0 +1,48 @@
+package supervisor
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/supervisor/membership"
+	"github.com/supervisord/supervisord/supervisor/peer"
+	"github.com/supervisord/supervisord/supervisor/state"
+)
+
+// registry lets the hosts use each other's registry logins. The credentials stay on their host.
+type registry struct{ daemon *Daemon }
+
+// Look implements release.Names.
+func (r registry) Look(ctx context.Context, name string) (state.NamedImage, bool, error) {
+	return engine.Names{Engine: r.daemon.engine}.Look(ctx, name)
+}
+
+// Fetch implements release.Names.
+func (r registry) Fetch(ctx context.Context, name string) error {
+	return r.daemon.node.Releases.Obtain(ctx, name)
+}
+
+// PullTag implements peer.Registry.
+func (r registry) PullTag(ctx context.Context, image string) (state.Pin, error) {
+	return r.daemon.pull(ctx, image)
+}
+
+// pullThrough makes another host pull a tag, copies the image, and moves this host's tag as a pull would.
+func (s *Daemon) pullThrough(ctx context.Context, h state.Host, image string) (state.Pin, error) {
+	if s.wire == nil {
+		return state.Pin{}, membership.ErrClosed
+	}
+	pin, err := peer.NewClient(s.wire.Client()).PullTag(ctx, h.Peer, image)
+	if err == nil {
+		err = s.engine.Fetch(ctx, pin.Image)
+	}
+	if err == nil {
+		err = engine.Names{Engine: s.engine}.Tag(ctx, pin.Image, image)
+	}
+	if err != nil {
+		s.options.Log.WarnContext(ctx, "cannot pull an image through another host", "image", image, "host", h.Name, "err", err)
+		return state.Pin{}, fmt.Errorf("pull %s through %s: %w", image, h.Name, err)
+	}
+	return pin, nil
+}
