@@ -123,7 +123,7 @@ RUNS  ?= 1000
 FIRST ?= 1
 sim: ## Simulate RUNS seeds from FIRST on
 	$(GO) run ./test/internal/replay/sim -run TestSim -sim.runs=$(RUNS) -sim.first=$(FIRST) -timeout 24h
-	$(GO) test ./supervisor/internal/postgres/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
+	$(GO) test ./internal/data/failover -run TestSim -sim.runs=$(RUNS) -timeout 24h
 
 # Plants one bug at a time, and counts those that the simulation catches.
 # MUTANTS selects bugs by a regular expression.
@@ -154,13 +154,13 @@ soak-deploys: ## Scale, deploy and kill instances under load
 # the columns timestamp_seconds,requests_per_second.
 test-traces: ## Replay the request TRACES through the autoscaler
 	@test -d '$(TRACES)' || { echo 'set TRACES to a directory of request traces' >&2; exit 2; }
-	SUPERVISORD_TRACES='$(abspath $(TRACES))' $(GO) test ./autoscale ./supervisor/plan -run '^Test(Pool)?Traces$$' -v -count=1 -timeout 60m
+	SUPERVISORD_TRACES='$(abspath $(TRACES))' $(GO) test ./autoscale ./internal/decide/plan -run '^Test(Pool)?Traces$$' -v -count=1 -timeout 60m
 
 # Compares the compose parser with docker compose's loader on third-party files. FILES is
 # a file that lists their absolute paths, one per line.
 test-compose-files: ## Compare the parser with docker compose on FILES
 	@test -f '$(FILES)' || { echo 'set FILES to a list of compose files' >&2; exit 2; }
-	$(GO) test ./supervisor/compose -run '^TestThirdPartyComposeFiles$$' -files='$(abspath $(FILES))' -v -count=1 -timeout 60m
+	$(GO) test ./internal/project/compose -run '^TestThirdPartyComposeFiles$$' -files='$(abspath $(FILES))' -v -count=1 -timeout 60m
 
 # Injects random faults for DURATION on three real hosts that run a sample shop, and then runs
 # STEPS steps of a year's operation. Set SEED to reproduce a run.

@@ -16,7 +16,7 @@ import (
 // instances, so utilization rises or falls accordingly, up to the limit. Demand
 // that a limit hid during the recording stays hidden.
 //
-// Deprecated: Use Simulate in package supervisor/capacity, which models start times and queues.
+// Deprecated: Use Simulate in package internal/decide/capacity, which models start times and queues.
 func Simulate(p Policy, frames iter.Seq[Frame]) iter.Seq[Decision] {
 	return func(yield func(Decision) bool) {
 		m := model{policy: p}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale/autoscaletest"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // TestTraces runs recorded request rates through the loop. The traces are not

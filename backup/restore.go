@@ -13,7 +13,7 @@ import (
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // ErrNoKey indicates that the archive is encrypted and no available key
@@ -25,7 +25,7 @@ type Keys []age.Identity
 
 // Identities reads a file of age private keys.
 func Identities(file string) (Keys, error) {
-	text, err := textfile.Read(file)
+	text, err := text.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoKey, err)
 	}
@@ -43,8 +43,8 @@ func IsIdentity(text []byte) bool {
 	return err == nil
 }
 
-func parseIdentities(text []byte) (Keys, error) {
-	return age.ParseIdentities(bytes.NewReader(textfile.TrimLines(text)))
+func parseIdentities(content []byte) (Keys, error) {
+	return age.ParseIdentities(bytes.NewReader(text.TrimLines(content)))
 }
 
 // Read passes the dump of a backup to f. Before f gets the first byte, Read

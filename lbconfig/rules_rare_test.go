@@ -3,7 +3,7 @@ package lbconfig_test
 import (
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 func holdsAtMost(seconds float64) func(run) bool {

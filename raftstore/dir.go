@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/metadb"
 
-	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/internal/base/durable"
 )
 
 // Files in a data directory. The Raft library stores the snapshots in

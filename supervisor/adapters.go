@@ -8,21 +8,21 @@ import (
 	"path/filepath"
 
 	"github.com/supervisord/supervisord/backup/dump"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/data/tasks"
+	"github.com/supervisord/supervisord/internal/helper/relay"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/host/images"
+	"github.com/supervisord/supervisord/internal/host/network"
+	"github.com/supervisord/supervisord/internal/host/upkeep"
+	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/project/deploy"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/images"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/keep"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/network"
-	"github.com/supervisord/supervisord/supervisor/relay"
-	"github.com/supervisord/supervisord/supervisor/release"
-	"github.com/supervisord/supervisord/supervisor/sample"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tasks"
 )
 
 // The daemon's components do not import each other. Each declares what it needs
@@ -57,13 +57,13 @@ func (s *Daemon) pull(ctx context.Context, image string) (state.Pin, error) {
 	if err := fetch.Pull(ctx, image); err != nil {
 		return state.Pin{}, err
 	}
-	found, _, err := engine.Names{Engine: s.engine}.Look(ctx, image)
+	found, _, err := docker.Names{Engine: s.engine}.Look(ctx, image)
 	return found.Pin, err
 }
 
 // imageEnvironment returns the variables that an image defines, or nil if it cannot be read.
 func (s *Daemon) imageEnvironment(ctx context.Context, image string) []string {
-	env, err := engine.Names{Engine: s.engine}.Environment(ctx, image)
+	env, err := docker.Names{Engine: s.engine}.Environment(ctx, image)
 	if err != nil {
 		s.options.Log.WarnContext(ctx, "cannot read the database version from an image, using its tag", "image", image, "err", err)
 	}
@@ -72,14 +72,14 @@ func (s *Daemon) imageEnvironment(ctx context.Context, image string) []string {
 
 // databaseContainers adapts Docker for the components that run database clients
 // in this host's containers.
-type databaseContainers struct{ *engine.Engine }
+type databaseContainers struct{ *docker.Engine }
 
 var _ tasks.Containers = databaseContainers{}
 
 // Run implements tasks.Containers and databases.Containers.
 func (d databaseContainers) Run(ctx context.Context, id string, c dump.Command) (int, error) {
-	code, err := d.Engine.Run(ctx, id, engine.Command(c))
-	if errors.Is(err, engine.ErrNotRunning) {
+	code, err := d.Engine.Run(ctx, id, docker.Command(c))
+	if errors.Is(err, docker.ErrNotRunning) {
 		err = fmt.Errorf("%w: %w", tasks.ErrNotRunning, err)
 	}
 	return code, err
@@ -87,14 +87,14 @@ func (d databaseContainers) Run(ctx context.Context, id string, c dump.Command) 
 
 // StartScratch implements tasks.Containers.
 func (d databaseContainers) StartScratch(ctx context.Context, s tasks.Scratch) (id string, err error) {
-	return d.Engine.StartScratch(ctx, engine.Scratch(s))
+	return d.Engine.StartScratch(ctx, docker.Scratch(s))
 }
 
 // removeImage adapts image removal for images.GC.
-func removeImage(e *engine.Engine) func(ctx context.Context, image string) error {
+func removeImage(e *docker.Engine) func(ctx context.Context, image string) error {
 	return func(ctx context.Context, image string) error {
 		err := e.RemoveImage(ctx, image)
-		if errors.Is(err, engine.ErrImageUsed) {
+		if errors.Is(err, docker.ErrImageUsed) {
 			return fmt.Errorf("%w: %w", images.ErrUsed, err)
 		}
 		return err
@@ -103,27 +103,27 @@ func removeImage(e *engine.Engine) func(ctx context.Context, image string) error
 
 // engineStats returns Docker's stats stream as a sample source, for containers
 // whose cgroups cannot be read.
-func engineStats(e *engine.Engine) sample.Source {
+func engineStats(e *docker.Engine) sample.Source {
 	return sample.SourceFunc(func(ctx context.Context, container string, f func(sample.Reading)) error {
-		return e.StatsStream(ctx, container, func(r engine.Stat) { f(sample.Reading(r)) })
+		return e.StatsStream(ctx, container, func(r docker.Stat) { f(sample.Reading(r)) })
 	})
 }
 
 // engineLogs adapts container logs for instances.Local.
-func engineLogs(e *engine.Engine) func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error {
+func engineLogs(e *docker.Engine) func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error {
 	return func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error {
-		o := engine.LogOptions{Follow: q.Follow, Since: q.Since, Tail: q.Tail, Timestamps: q.Timestamps}
+		o := docker.LogOptions{Follow: q.Follow, Since: q.Since, Tail: q.Tail, Timestamps: q.Timestamps}
 		return e.Logs(ctx, container, o, stdout, stderr)
 	}
 }
 
 // nginxIn adapts a Docker container to nginx.Container, translating its errors.
-type nginxIn struct{ *engine.Named }
+type nginxIn struct{ *docker.Named }
 
 // Signal implements nginx.Container.
 func (c nginxIn) Signal(ctx context.Context, signal string) error {
 	err := c.Named.Signal(ctx, signal)
-	if errors.Is(err, engine.ErrNotRunning) {
+	if errors.Is(err, docker.ErrNotRunning) {
 		return fmt.Errorf("%w: %w", nginx.ErrNotRunning, err)
 	}
 	return err
@@ -145,23 +145,23 @@ func (s *Daemon) networkOptions(e *relays.Engine) *network.Options {
 }
 
 // metricCommands runs the commands that print application metrics.
-type metricCommands struct{ *engine.Engine }
+type metricCommands struct{ *docker.Engine }
 
 // Run implements appmetric.Runtime.
 func (m metricCommands) Run(ctx context.Context, container string, argv []string, stdout, stderr io.Writer) (int, error) {
-	return m.Engine.Run(ctx, container, engine.Command{Argv: argv, Stdout: stdout, Stderr: stderr})
+	return m.Engine.Run(ctx, container, docker.Command{Argv: argv, Stdout: stdout, Stderr: stderr})
 }
 
 // imageSource serves this host's images to other hosts.
 type imageSource struct {
-	*engine.Engine
+	*docker.Engine
 	*images.Tracker
-	copies keep.Store
+	copies upkeep.ImageStore
 }
 
 // releaseBackend deploys compose files and reports the progress of image pulls.
 type releaseBackend struct {
-	*release.Releases
+	*deploy.Releases
 	images.Overview
 	// awaitsProject reports whether the daemon was started without a project.
 	awaitsProject func() bool

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/peer"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // An attacker uses a stolen token of a two-host cluster.

@@ -7,30 +7,28 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/data/disks"
+	"github.com/supervisord/supervisord/internal/data/tasks"
+	"github.com/supervisord/supervisord/internal/data/witness"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/ingress/balance"
+	"github.com/supervisord/supervisord/internal/ingress/certs"
+	"github.com/supervisord/supervisord/internal/ingress/frontpage"
+	"github.com/supervisord/supervisord/internal/node"
+	"github.com/supervisord/supervisord/internal/observe/databases"
+	"github.com/supervisord/supervisord/internal/observe/health"
+	"github.com/supervisord/supervisord/internal/observe/history"
+	"github.com/supervisord/supervisord/internal/observe/probe"
+	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/project/specsync"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/balance"
-	"github.com/supervisord/supervisord/supervisor/certs"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/databases"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/health"
-	"github.com/supervisord/supervisord/supervisor/history"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/frontpage"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/witness"
-	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/probe"
-	"github.com/supervisord/supervisord/supervisor/sample"
-	"github.com/supervisord/supervisord/supervisor/specsync"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tasks"
 )
 
 // self returns the information that this host registers with the cluster.
@@ -63,10 +61,10 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 		return err
 	}
 	p := probe.New()
-	routes := &direct.Routes{Host: o.Host, Network: direct.Kernel{}, Inspect: s.engine.Inspect, Log: o.Log}
+	routes := &balance.DirectRoutes{Host: o.Host, Network: balance.Kernel{}, Inspect: s.engine.Inspect, Log: o.Log}
 	s.assembleHost(p, routes)
 	own := s.relays()
-	s.data = engine.NewData(s.engine, own.Image)
+	s.data = docker.NewData(s.engine, own.Image)
 	parts := s.nodeParts(self, p, routes, own)
 	parts.Removal = s.removalSteps()
 	parts.OpenProvider = s.openProvider
@@ -91,7 +89,7 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 }
 
 // assembleHost creates the components for nginx, the history and this host's health.
-func (s *Daemon) assembleHost(p *probe.Prober, routes *direct.Routes) {
+func (s *Daemon) assembleHost(p *probe.Prober, routes *balance.DirectRoutes) {
 	o := s.options
 	s.balance = balance.New(balance.Options{
 		Binary: o.Nginx.Binary, PIDFile: o.Nginx.PIDFile, ErrorLog: o.Nginx.ErrorLog,
@@ -106,28 +104,28 @@ func (s *Daemon) assembleHost(p *probe.Prober, routes *direct.Routes) {
 		Machine: func() exchange.Machine { return s.health.MachineUse() }, Log: o.Log.With("part", "history"),
 	})
 	s.health, s.system = s.reporter(p), s.newMachine()
-	s.disks = &filling.Watcher{
+	s.disks = &disks.Watcher{
 		Host: o.Host, Cluster: s.replica, Engine: s.engine, History: s.history, Machine: s.health.MachineUse,
 		Log: o.Log.With("part", "disks"),
 	}
 }
 
 // nodeParts returns the parts that a node has even if no host can join its cluster.
-func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *direct.Routes, own *relays.Engine) node.Parts {
+func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *balance.DirectRoutes, own *relays.Engine) node.Parts {
 	o := s.options
-	traffic := direct.Traffic{Routes: routes, Logs: s.access, Sockets: sample.InFlight}
-	long := traffic
+	counts := balance.DirectTraffic{Routes: routes, Logs: s.access, Sockets: sample.InFlight}
+	long := counts
 	long.Sockets = func(ipv6 bool) (map[string]int, error) {
 		// The margin covers a request that nginx sent just after it confirmed the drain.
 		return sample.InFlightFor(state.DefaultDrain-time.Second, ipv6)
 	}
-	responses := &served.Counter{Logs: traffic, Current: s.replica.Current}
+	responses := &traffic.Counter{Logs: counts, Current: s.replica.Current}
 	return node.Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
-		Engine: s.engine, HasFiles: s.engine.HasFiles, RunHook: engine.Hooks{Engine: s.engine}.Run, Balance: s.balance,
+		Engine: s.engine, HasFiles: s.engine.HasFiles, RunHook: docker.Hooks{Engine: s.engine}.Run, Balance: s.balance,
 		LacksWAL: lacksWAL(s.engine),
-		Prober:   prober{p, routes}, Visit: frontpage.Over(p), Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: traffic.InFlight,
+		Prober:   prober{p, routes}, Visit: frontpage.Over(p), Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: counts.InFlight,
 		LongRequests: func() (map[string]int, error) { return long.InFlight(true) },
 		File:         specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs: &certs.CertifierOptions{
@@ -178,7 +176,7 @@ func (s *Daemon) reporter(p *probe.Prober) *health.Reporter {
 		return images
 	}
 	o := health.Options{
-		Host: s.options.Host, HasImage: engine.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
+		Host: s.options.Host, HasImage: docker.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, EarlyHints: s.balance.EarlyHints,
 		LimitsExceeded: s.balance.LimitsExceeded, Raft: s.raft, Unfiltered: s.unfiltered,
@@ -187,7 +185,7 @@ func (s *Daemon) reporter(p *probe.Prober) *health.Reporter {
 		Probe:   p.Check,
 		Certificates: func() (status, detail string, ok bool) {
 			c, _ := s.replica.Current()
-			return symptoms.CertsHealth(c, s.replica.Now(), s.node.Certs.Problems())
+			return health.CertsHealth(c, s.replica.Now(), s.node.Certs.Problems())
 		},
 		DomainsOffline: func() string { return s.node.Certs.DomainsOffline() },
 	}

@@ -5,20 +5,20 @@ import (
 	"errors"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/session"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/images"
+	"github.com/supervisord/supervisord/internal/host/instances"
+	"github.com/supervisord/supervisord/internal/host/network"
+	"github.com/supervisord/supervisord/internal/host/upkeep"
+	"github.com/supervisord/supervisord/internal/ingress/balance"
+	"github.com/supervisord/supervisord/internal/ingress/certs"
+	"github.com/supervisord/supervisord/internal/observe/history"
+	"github.com/supervisord/supervisord/internal/project/deploy"
+	"github.com/supervisord/supervisord/internal/server/statuspage"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/balance"
-	"github.com/supervisord/supervisord/supervisor/certs"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/history"
-	"github.com/supervisord/supervisord/supervisor/images"
-	"github.com/supervisord/supervisord/supervisor/instances"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/unapplied"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/network"
-	"github.com/supervisord/supervisord/supervisor/release"
-	"github.com/supervisord/supervisord/supervisor/session"
-	"github.com/supervisord/supervisord/supervisor/statuspage"
 )
 
 // backend returns the daemon's implementation of the API.
@@ -53,12 +53,12 @@ func (s *Daemon) allHistory() history.All {
 	return history.All{Recorder: s.history, Peers: s.peers()}
 }
 
-func (s *Daemon) pins() release.Pins {
-	return release.Pins{Names: registry{s}, Log: s.options.Log.With("part", "images")}
+func (s *Daemon) pins() deploy.Pins {
+	return deploy.Pins{Names: registry{s}, Log: s.options.Log.With("part", "images")}
 }
 
-func (s *Daemon) unapplied() unapplied.Reporter {
-	return unapplied.Reporter{Host: s.options.Host, Engine: s.engine, Log: s.options.Log.With("part", "settings")}
+func (s *Daemon) unapplied() upkeep.UnappliedReporter {
+	return upkeep.UnappliedReporter{Host: s.options.Host, Engine: s.engine, Log: s.options.Log.With("part", "settings")}
 }
 
 // pullOverview returns the images that hosts get.
@@ -152,7 +152,7 @@ func (s *Daemon) caches() balance.Caches {
 	return c
 }
 
-// tryInInstance implements release.Releases.Try.
+// tryInInstance implements deploy.Releases.Try.
 func (s *Daemon) tryInInstance(ctx context.Context, instance string, argv []string, input string) (int, error) {
 	return instances.All{Host: s.options.Host, Local: s.instances(), Peers: s.node.Peers}.Try(ctx, instance, argv, input)
 }
@@ -171,11 +171,11 @@ func (s *Daemon) declareSession(container string) (done func()) {
 func (s *Daemon) instances() instances.Local {
 	return instances.Local{
 		Cluster: s.replica, Use: s.node.Observer.Points, Tail: engineLogs(s.engine), Saved: s.logs,
-		Nginx: s.balance.Logs, Serve: engine.Sessions{Engine: s.engine}.Serve, Declare: s.declareSession, RunOnce: s.runOnce,
+		Nginx: s.balance.Logs, Serve: docker.Sessions{Engine: s.engine}.Serve, Declare: s.declareSession, RunOnce: s.runOnce,
 		Propose: s.node.Cluster.Propose, Log: s.options.Log.With("part", "instances"),
 	}
 }
 
 func (s *Daemon) runOnce(ctx context.Context, o instances.OneOff, in <-chan session.Frame, out *session.Writer) (int, error) {
-	return s.engine.OneOffs().Serve(ctx, engine.OneOff(o), in, out)
+	return s.engine.OneOffs().Serve(ctx, docker.OneOff(o), in, out)
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/backup/sink"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tasks"
+	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/data/tasks"
+	"github.com/supervisord/supervisord/internal/node"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 var soakLeaders = flag.Int("soak.leaders", 4, "how many leaders end during scheduled backups")

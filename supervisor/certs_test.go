@@ -21,15 +21,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/cluster/seal"
+	"github.com/supervisord/supervisord/internal/ingress/certs"
+	"github.com/supervisord/supervisord/internal/ingress/certs/certstest"
+	"github.com/supervisord/supervisord/internal/node"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/wording"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
-	"github.com/supervisord/supervisord/supervisor/certs"
-	"github.com/supervisord/supervisord/supervisor/certs/certstest"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
-	"github.com/supervisord/supervisord/supervisor/seal"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
 // edge is a test host with its own nginx on its own address.

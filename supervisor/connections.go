@@ -7,10 +7,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
-	"github.com/supervisord/supervisord/supervisor/sample"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/ingress/balance"
+	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // connections implements agent.Options.Connections. It returns a positive number while a
@@ -24,7 +24,7 @@ func (s *Daemon) connections(published string) (int, error) {
 	if at < 0 {
 		return 0, nil
 	}
-	if address := direct.AddressOf(containers[at]); address != "" {
+	if address := balance.DirectAddressOf(containers[at]); address != "" {
 		if n, err := sample.Connections(address); n > 0 || err != nil {
 			return n, err
 		}

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestOnlyConnectionsOfOtherHostsCountAsForwarded(t *testing.T) {

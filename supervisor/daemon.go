@@ -6,35 +6,33 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/supervisord/supervisord/internal/cluster/maintenance"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/cluster/pool"
+	"github.com/supervisord/supervisord/internal/cluster/replica"
+	"github.com/supervisord/supervisord/internal/cluster/seal"
+	"github.com/supervisord/supervisord/internal/data/disks"
+	"github.com/supervisord/supervisord/internal/data/sandbox"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/host/images"
+	"github.com/supervisord/supervisord/internal/host/instances"
+	"github.com/supervisord/supervisord/internal/host/ports"
+	"github.com/supervisord/supervisord/internal/ingress/balance"
+	"github.com/supervisord/supervisord/internal/ingress/fileserver"
+	"github.com/supervisord/supervisord/internal/node"
+	"github.com/supervisord/supervisord/internal/observe/health"
+	"github.com/supervisord/supervisord/internal/observe/history"
+	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/server/listen"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/redact"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 	"github.com/supervisord/supervisord/raftstore/wire"
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/balance"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/health"
-	"github.com/supervisord/supervisord/supervisor/history"
-	"github.com/supervisord/supervisord/supervisor/images"
-	"github.com/supervisord/supervisord/supervisor/instances"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/tags"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/hostfiles/fileserver"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/portguard"
-	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
-	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
-	"github.com/supervisord/supervisord/supervisor/internal/pool/checks"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal/sandbox"
-	"github.com/supervisord/supervisord/supervisor/internal/redact"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/filling"
-	"github.com/supervisord/supervisord/supervisor/listen"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/peer"
-	"github.com/supervisord/supervisord/supervisor/replica"
-	"github.com/supervisord/supervisord/supervisor/sample"
-	"github.com/supervisord/supervisord/supervisor/seal"
-	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/systemd"
 )
 
@@ -44,14 +42,14 @@ type Daemon struct {
 	options   Options
 	replica   *replica.Replica
 	store     *raftstore.Store
-	engine    *engine.Engine
+	engine    *docker.Engine
 	pulls     images.Tracker
 	fetcher   *images.Fetcher
-	binary    *bootstrap.Binary
+	binary    *pool.Binary
 	logs      *instances.SavedLogs
 	jobImages *images.JobImages
-	tags      *tags.Mover
-	data      engine.Data
+	tags      *images.TagMover
+	data      docker.Data
 	helpers   relays.Helpers
 	sampler   *sample.Sampler
 	access    sample.AccessLogs
@@ -64,12 +62,12 @@ type Daemon struct {
 	balance   *balance.Nginx
 	files     *fileserver.Server
 	history   *history.Recorder
-	disks     *filling.Watcher
-	system    *hostos.Machine
-	checks    *checks.Host
+	disks     *disks.Watcher
+	system    *maintenance.OS
+	checks    *pool.Checker
 	sandbox   *sandbox.Host
 	// ports is nil unless the daemon is a systemd service.
-	ports *portguard.Guard
+	ports *ports.Guard
 	// member and wire are nil in a single-host cluster that no host can join.
 	member *membership.Member
 	wire   *wire.Wire
@@ -90,7 +88,7 @@ func New(ctx context.Context, o Options) (s *Daemon, err error) {
 	s = &Daemon{
 		options: o, replica: replica.New(),
 		file: compose.File{Path: o.Config, Overrides: o.Overrides, Environ: o.Environ}, keys: seal.New(o.StateDir),
-		notify: systemd.FromEnv(o.Getenv), binary: &bootstrap.Binary{Path: runningBinary},
+		notify: systemd.FromEnv(o.Getenv), binary: &pool.Binary{Path: runningBinary},
 	}
 	o.Log = redact.Logger(o.Log, s.replica.Current)
 	s.options.Log = o.Log
@@ -183,13 +181,13 @@ func (s *Daemon) peers() node.Peers {
 func (s *Daemon) openEngine(ctx context.Context, cluster string) error {
 	log := s.options.Log.With("part", "engine")
 	fetch := &images.Fetcher{Host: s.options.Host, Cluster: s.replica, Peers: s.peers(), Pulls: &s.pulls, Log: log}
-	subnets, err := engine.ParseSubnets(s.options.ProjectSubnets)
+	subnets, err := docker.ParseSubnets(s.options.ProjectSubnets)
 	if err != nil {
 		return fmt.Errorf("project-subnets: %w", err)
 	}
 	subnets.Avoid = s.hostAddresses
-	s.tags = &tags.Mover{File: filepath.Join(s.options.StateDir, "fetched-images"), Log: log}
-	s.engine, err = engine.Dial(ctx, engine.Options{
+	s.tags = &images.TagMover{File: filepath.Join(s.options.StateDir, "fetched-images"), Log: log}
+	s.engine, err = docker.Dial(ctx, docker.Options{
 		Host: s.options.Docker, Cluster: cluster, Obtain: obtain(s.tags.After(s.fromCopyOr(fetch.Fetch))), Subnets: subnets, Log: log,
 		Adopted: agent.AdoptedOn(s.replica, s.options.Host),
 		Records: storageRecords{s.replica, s.options.Host},
@@ -200,7 +198,7 @@ func (s *Daemon) openEngine(ctx context.Context, cluster string) error {
 	}
 	fetch.Engine, s.fetcher = s.engine, fetch
 	s.helpers.Cluster = cluster
-	s.tags.Engine = engine.Names{Engine: s.engine}
+	s.tags.Engine = docker.Names{Engine: s.engine}
 	s.logs = &instances.SavedLogs{
 		Dir: filepath.Join(s.options.StateDir, "logs"), Tail: engineLogs(s.engine),
 		Key: func(ctx context.Context) ([]byte, error) {
@@ -208,7 +206,7 @@ func (s *Daemon) openEngine(ctx context.Context, cluster string) error {
 		},
 	}
 	s.jobImages = &images.JobImages{
-		Host: s.options.Host, Cluster: s.replica, Has: engine.HasPinned(s.engine), Fetch: s.engine.Fetch,
+		Host: s.options.Host, Cluster: s.replica, Has: docker.HasPinned(s.engine), Fetch: s.engine.Fetch,
 	}
 	return nil
 }

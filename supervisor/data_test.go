@@ -14,12 +14,12 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tasks"
+	"github.com/supervisord/supervisord/internal/data/tasks"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/enginetest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // ledger is the cluster state without a Raft log.
@@ -55,7 +55,7 @@ func TestLostDatabaseIsRecoveredFromBackup(t *testing.T) {
 	testenv.CI(t)
 	l := &ledger{c: state.New(), changed: make(chan struct{})}
 	cluster, volume := enginetest.Name("cluster"), enginetest.Name("data")
-	e, err := engine.Dial(t.Context(), engine.Options{Cluster: cluster, Log: slog.New(slog.DiscardHandler)})
+	e, err := docker.Dial(t.Context(), docker.Options{Cluster: cluster, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestLostDatabaseIsRecoveredFromBackup(t *testing.T) {
 		t.Cleanup(func() { _ = e.Remove(context.WithoutCancel(t.Context()), c.ID) })
 		query = func(text string) string {
 			var out bytes.Buffer
-			cmd := engine.Command{Argv: []string{"psql", "-h", "127.0.0.1", "-U", "postgres", "-d", "shop", "-tAc", text}, Env: []string{"PGPASSWORD=secret"}, Stdout: &out, Stderr: &out}
+			cmd := docker.Command{Argv: []string{"psql", "-h", "127.0.0.1", "-U", "postgres", "-d", "shop", "-tAc", text}, Env: []string{"PGPASSWORD=secret"}, Stdout: &out, Stderr: &out}
 			code, err := e.Run(t.Context(), c.ID, cmd)
 			if err != nil || code != 0 {
 				return "failed: " + out.String()
@@ -112,7 +112,7 @@ func TestLostDatabaseIsRecoveredFromBackup(t *testing.T) {
 		}
 	}
 
-	data := engine.NewData(e, nil)
+	data := docker.NewData(e, nil)
 	if _, err := data.Prepare(t.Context(), "none", spec, "db"); err != nil {
 		t.Fatal(err)
 	}

@@ -19,13 +19,13 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/backup/sink"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tasks"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/data/tasks"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/enginetest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // alone creates a single-host cluster.
@@ -90,7 +90,7 @@ func (s *shop) forge(t *testing.T, h *testHost, id string) string {
 func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 	testenv.CI(t)
 	s := newShop(t, 20_000)
-	containers, err := engine.Dial(t.Context(), engine.Options{Cluster: enginetest.Name("cluster"), Log: slog.New(slog.DiscardHandler)})
+	containers, err := docker.Dial(t.Context(), docker.Options{Cluster: enginetest.Name("cluster"), Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,19 +6,18 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/supervisord/supervisord/internal/diskspace"
+	"github.com/supervisord/supervisord/internal/base/diskspace"
+	"github.com/supervisord/supervisord/internal/decide/imagefiles"
+	"github.com/supervisord/supervisord/internal/ingress/files"
+	"github.com/supervisord/supervisord/internal/ingress/fileserver"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/hostfiles/fileserver"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/copier"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles/filestore"
 )
 
 // fileSocket returns the path of the file server's socket. It is in nginx's directory, which nginx has in a container too.
 func (s *Daemon) fileSocket() string { return filepath.Join(s.options.Nginx.Dir, "server", "socket") }
 
 // copierOptions returns the options of the component that copies files out of images.
-func (s *Daemon) copierOptions() *copier.Options {
+func (s *Daemon) copierOptions() *files.CopierOptions {
 	var oneAtATime sync.Mutex
 	refresh := func(ctx context.Context, r imagefiles.Refresh) error {
 		oneAtATime.Lock()
@@ -29,8 +28,8 @@ func (s *Daemon) copierOptions() *copier.Options {
 		}
 		return err
 	}
-	return &copier.Options{
-		Disk: filestore.Store{Root: filepath.Join(s.options.Nginx.Dir, "files"), Measure: diskspace.Measure},
+	return &files.CopierOptions{
+		Disk: files.Store{Root: filepath.Join(s.options.Nginx.Dir, "files"), Measure: diskspace.Measure},
 		Read: s.engine.ReadImageTree, Refresh: refresh, FileServer: s.fileSocket(),
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/node"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
 )
 
 func (s *Daemon) helperParts(own *relays.Engine) *node.HelperParts {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestProbeFindsNonvoterThatOutlivedARestore(t *testing.T) {

@@ -5,17 +5,16 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/ordered"
-	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
-	"github.com/supervisord/supervisord/supervisor/internal/maintenance/hostos"
-	"github.com/supervisord/supervisord/supervisor/specsync"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/maintenance"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/project/specsync"
 )
 
 // newMachine returns this host's operating system.
-func (s *Daemon) newMachine() *hostos.Machine {
-	return hostos.New(hostos.Options{
+func (s *Daemon) newMachine() *maintenance.OS {
+	return maintenance.NewOS(maintenance.OSOptions{
 		Root: "/", Service: s.options.Getenv("NOTIFY_SOCKET") != "", Log: s.options.Log.With("part", "maintenance"),
 		Docker: func(ctx context.Context) (string, error) {
 			info, err := s.engine.Info(ctx)
@@ -66,10 +65,10 @@ func (s *Daemon) stopInOrder(ctx context.Context) {
 	ctx, log := context.WithoutCancel(ctx), s.options.Log
 	down, err := s.system.ShuttingDown(ctx)
 	c, _ := s.replica.Current()
-	shutdown := ordered.Shutdown{Engine: s.engine, RunHook: engine.Hooks{Engine: s.engine}.Run}
+	shutdown := agent.Shutdown{Engine: s.engine, RunHook: docker.Hooks{Engine: s.engine}.Run}
 	if down && shutdown.Plan(c, s.node.Agent.Containers()) {
 		log.InfoContext(ctx, "the host is shutting down; stopping its containers in order")
-		err = errors.Join(s.notify.ExtendTimeout(ordered.ShutdownLimit+maintenance.LeaveLimit), shutdown.Run(ctx))
+		err = errors.Join(s.notify.ExtendTimeout(agent.ShutdownLimit+maintenance.LeaveLimit), shutdown.Run(ctx))
 	}
 	if err != nil {
 		log.WarnContext(ctx, "cannot stop the containers in order", "err", err)

@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"path/filepath"
 
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/internal/names"
-	"github.com/supervisord/supervisord/supervisor/sample"
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/host/names"
+	"github.com/supervisord/supervisord/internal/observe/sample"
 )
 
 // namesOptions returns the options of the component that balances service names.

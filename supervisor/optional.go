@@ -3,7 +3,7 @@ package supervisor
 import (
 	"context"
 
-	"github.com/supervisord/supervisord/supervisor/agent"
+	"github.com/supervisord/supervisord/internal/host/agent"
 )
 
 // Released interfaces cannot get new methods, so components find these with type assertions.

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/replica"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/server/listen"
 	"github.com/supervisord/supervisord/raftstore/pki"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/listen"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/replica"
 	"github.com/supervisord/supervisord/systemd"
 )
 
@@ -231,7 +231,7 @@ func (o Options) Validate() error {
 			errs = append(errs, fmt.Errorf("peer-listen: %q: expected IP:port: %w", o.PeerListen, err))
 		}
 	}
-	if _, err := engine.ParseSubnets(o.ProjectSubnets); err != nil {
+	if _, err := docker.ParseSubnets(o.ProjectSubnets); err != nil {
 		errs = append(errs, fmt.Errorf("project-subnets: %w", err))
 	}
 	if o.HostGrace < time.Second {

@@ -10,16 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/pool"
-	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
-	"github.com/supervisord/supervisord/supervisor/internal/pool/checks"
-	"github.com/supervisord/supervisord/supervisor/internal/pool/hetzner"
-	"github.com/supervisord/supervisord/supervisor/internal/pool/program"
-	"github.com/supervisord/supervisord/supervisor/peer"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/cluster/pool"
+	"github.com/supervisord/supervisord/internal/cluster/pool/hetzner"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // runningBinary remains the running build even if an upgrade has replaced the file.
@@ -28,17 +25,17 @@ const runningBinary = "/proc/self/exe"
 // poolHandoverTimeout is the timeout for copying a pool host's logs and images.
 const poolHandoverTimeout = 5 * time.Minute
 
-func (s *Daemon) bootstrapSource() bootstrap.Source {
+func (s *Daemon) bootstrapSource() pool.BootSource {
 	o := s.options
-	return bootstrap.Source{Host: o.Host, Binary: s.binary, Settings: bootstrap.Settings{
+	return pool.BootSource{Host: o.Host, Binary: s.binary, Settings: pool.BootSettings{
 		WAN: o.WAN, HostGrace: o.HostGrace, ProjectSubnets: o.ProjectSubnets,
 		NginxReload: o.Nginx.AlwaysReload, NginxListen: o.Nginx.Listen, NginxListenTLS: o.Nginx.ListenTLS,
 	}}
 }
 
 // newChecks returns this host's part in a rehearsal. It needs the cluster port.
-func (s *Daemon) newChecks(own *relays.Engine) *checks.Host {
-	return &checks.Host{
+func (s *Daemon) newChecks(own *relays.Engine) *pool.Checker {
+	return &pool.Checker{
 		Name: s.options.Host, Engine: relays.Checks{Relays: own}, Ping: s.engine.Ping, Fetch: s.engine.Fetch,
 		Dial: func(ctx context.Context, address string) error {
 			c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -69,7 +66,7 @@ func (s *Daemon) handOverPoolHost(ctx context.Context, name string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, poolHandoverTimeout)
 	defer cancel()
-	return errors.Join(s.copySavedLogs(ctx, h), s.fetcher.CopyRetained(ctx, h, engine.HasPinned(s.engine)))
+	return errors.Join(s.copySavedLogs(ctx, h), s.fetcher.CopyRetained(ctx, h, docker.HasPinned(s.engine)))
 }
 
 func (s *Daemon) copySavedLogs(ctx context.Context, h state.Host) error {
@@ -96,5 +93,5 @@ func (s *Daemon) openProvider(spec state.Spec, owner string) (pool.Provider, err
 	if spec.HostPool.Hetzner != nil {
 		return hetzner.Open(spec, owner)
 	}
-	return program.Provider{Command: spec.HostPool.Exec, Log: s.options.Log.With("part", "pool")}, nil
+	return pool.ProgramProvider{Command: spec.HostPool.Exec, Log: s.options.Log.With("part", "pool")}, nil
 }

@@ -8,15 +8,15 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/supervisord/supervisord/internal/portfilter"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/helper/portfilter"
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/host/network"
+	"github.com/supervisord/supervisord/internal/host/ports"
+	"github.com/supervisord/supervisord/internal/node"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/raftstore/wire"
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/portguard"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/network"
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // guardPorts adds the port filter to parts. Only the systemd service owns the host's filter, because
@@ -25,7 +25,7 @@ func (s *Daemon) guardPorts(ctx context.Context, parts *node.Parts, own *relays.
 	if s.options.Getenv("NOTIFY_SOCKET") == "" {
 		return
 	}
-	o := portguard.Options{
+	o := ports.Options{
 		Host: s.options.Host, StateDir: s.options.StateDir, Log: s.options.Log.With("part", "ports"),
 		Current: s.replica.Current, Connected: func() bool { return s.node.Cluster.Connected() },
 		Apply: portfilter.Kernel{}.Apply, Bridges: own.Bridges,
@@ -36,8 +36,8 @@ func (s *Daemon) guardPorts(ctx context.Context, parts *node.Parts, own *relays.
 		o.Gateway = portfilter.Port{Published: at, Target: port, Networks: []string{name}}
 		o.Peers = s.wire.Client()
 	}
-	s.ports = portguard.New(ctx, o)
-	parts.Engine = portguard.Engine{Engine: parts.Engine, Guard: s.ports}
+	s.ports = ports.New(ctx, o)
+	parts.Engine = ports.Engine{Engine: parts.Engine, Guard: s.ports}
 	if parts.Network != nil {
 		parts.Network.Engine = guardedRelays{own, s.ports}
 	}
@@ -46,7 +46,7 @@ func (s *Daemon) guardPorts(ctx context.Context, parts *node.Parts, own *relays.
 // guardedRelays notifies the port filter of the network that the first relay creates.
 type guardedRelays struct {
 	*relays.Engine
-	guard *portguard.Guard
+	guard *ports.Guard
 }
 
 // Start implements network.Engine.
@@ -57,7 +57,7 @@ func (g guardedRelays) Start(ctx context.Context, r network.Relay) error {
 	return g.guard.ListBridges(ctx)
 }
 
-// portsInUse implements portguard.Options.InUse.
+// portsInUse implements ports.Options.InUse.
 func (s *Daemon) portsInUse(ctx context.Context, own *relays.Engine) (map[string]bool, error) {
 	containers, err := s.engine.List(ctx)
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *Daemon) unfiltered() error {
 
 // withSources lets the port filters of this host and the others learn source addresses.
 func (s *Daemon) withSources(hosts http.Handler) http.Handler {
-	hosts = portguard.Handler(hosts)
+	hosts = ports.Handler(hosts)
 	if s.ports == nil {
 		return hosts
 	}

@@ -6,20 +6,19 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/helper/origin"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/relays"
-	"github.com/supervisord/supervisord/supervisor/internal/node"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/locks"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/pitr"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/standby"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/tunnel"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/network"
-	"github.com/supervisord/supervisord/supervisor/relay"
-	"github.com/supervisord/supervisord/supervisor/sample"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/data/locks"
+	"github.com/supervisord/supervisord/internal/data/pitr"
+	"github.com/supervisord/supervisord/internal/data/standby"
+	"github.com/supervisord/supervisord/internal/data/tunnel"
+	"github.com/supervisord/supervisord/internal/helper/relay"
+	"github.com/supervisord/supervisord/internal/helper/socket"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/relays"
+	"github.com/supervisord/supervisord/internal/host/network"
+	"github.com/supervisord/supervisord/internal/node"
+	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // pairOptions returns the options of the component that operates PostgreSQL primaries and
@@ -34,8 +33,8 @@ type pairEngine struct{ databaseContainers }
 
 // StartHelper implements standby.Engine.
 func (e pairEngine) StartHelper(ctx context.Context, owner string, spec state.Container) (id string, err error) {
-	name := tempname.New(owner)
-	return e.Engine.StartScratch(ctx, engine.Scratch{Task: owner, Name: name, Spec: spec, Keep: true})
+	name := state.TempName(owner)
+	return e.Engine.StartScratch(ctx, docker.Scratch{Task: owner, Name: name, Spec: spec, Keep: true})
 }
 
 // RemoveHelpers implements standby.Engine.
@@ -67,7 +66,7 @@ func (s *Daemon) tunnelOptions(e *relays.Engine) *tunnel.Options {
 }
 
 func (s *Daemon) guardParts(relays relay.Dirs) *node.GuardParts {
-	return &node.GuardParts{Open: locks.Opener(databaseContainers{s.engine}), Sockets: sample.Established, Ask: origin.Ask, Relays: relays}
+	return &node.GuardParts{Open: locks.Opener(databaseContainers{s.engine}), Sockets: sample.Established, Ask: socket.AskOrigin, Relays: relays}
 }
 
 // lacksWAL returns node.Parts.LacksWAL.

@@ -3,16 +3,16 @@ package supervisor
 import (
 	"context"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/project/deploy"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/release"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // previewBackend resolves deploys for dry runs.
 type previewBackend struct {
-	releases *release.Releases
-	pins     release.Pins
+	releases *deploy.Releases
+	pins     deploy.Pins
 }
 
 // Preview implements api.PreviewBackend.

@@ -11,18 +11,18 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/health"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
-	"github.com/supervisord/supervisord/supervisor/probe"
-	"github.com/supervisord/supervisord/supervisor/sample"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/ingress/balance"
+	"github.com/supervisord/supervisord/internal/observe/health"
+	"github.com/supervisord/supervisord/internal/observe/probe"
+	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // prober runs the health checks that the compose file defines for a service.
 type prober struct {
 	*probe.Prober
-	routes *direct.Routes
+	routes *balance.DirectRoutes
 }
 
 // Probe implements agent.Prober.

@@ -6,11 +6,11 @@ import (
 	"os"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/ingress/balance"
+	"github.com/supervisord/supervisord/internal/observe/probe"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/direct"
-	"github.com/supervisord/supervisord/supervisor/probe"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestDefaultCheckPassesOnlyOnceTheApplicationListens(t *testing.T) {
@@ -26,7 +26,7 @@ func TestDefaultCheckPassesOnlyOnceTheApplicationListens(t *testing.T) {
 	proxy := listen("127.0.43.1:0")
 	c := agent.Container{Address: proxy.String(), IP: "127.0.43.2", PID: os.Getpid()}
 	s := state.Service{Ingress: &lbconfig.Ingress{Port: proxy.Port}}
-	p := prober{probe.New(), &direct.Routes{}}
+	p := prober{probe.New(), &balance.DirectRoutes{}}
 	if applies, err := p.Probe(t.Context(), s, c); !applies || err == nil {
 		t.Fatalf("the check passes before the application listens: %v, %v", applies, err)
 	}

@@ -8,35 +8,35 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/removal"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/imagefiles"
-	"github.com/supervisord/supervisord/supervisor/internal/preflight"
-	"github.com/supervisord/supervisord/supervisor/internal/project"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/peer"
-	"github.com/supervisord/supervisord/supervisor/release"
-	"github.com/supervisord/supervisord/supervisor/replica"
-	"github.com/supervisord/supervisord/supervisor/specsync"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/cluster/replica"
+	"github.com/supervisord/supervisord/internal/decide/imagefiles"
+	"github.com/supervisord/supervisord/internal/decide/preflight"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/upkeep"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/project/deploy"
+	"github.com/supervisord/supervisord/internal/project/resolve"
+	"github.com/supervisord/supervisord/internal/project/specsync"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // projectParts holds the components that provide a revision's files on this host.
 type projectParts struct {
-	host   *project.Host
-	copies *project.Copies
+	host   *resolve.Host
+	copies *resolve.Copies
 	// stop interrupts the replica's wait for a key. It is nil until the replica has keys.
 	stop context.CancelFunc
 }
 
 func (s *Daemon) newProject() *projectParts {
 	o := s.options
-	host := project.NewHost(s.file, o.StateDir, s.projectSecret)
+	host := resolve.NewHost(s.file, o.StateDir, s.projectSecret)
 	host.Survey = s.survey
 	return &projectParts{
 		host: host,
-		copies: &project.Copies{
+		copies: &resolve.Copies{
 			Host: o.Host, Cluster: s.replica, Log: o.Log.With("part", "project"),
 			// systemd removes RunDir when the daemon stops, while containers keep running.
 			Dir: filepath.Clean(o.RunDir) + "-files", ProgramDir: filepath.Join(o.StateDir, "programs"), EditDir: filepath.Join(o.StateDir, "edits"),
@@ -45,17 +45,17 @@ func (s *Daemon) newProject() *projectParts {
 }
 
 // newReleases returns the parts of a Releases that use this host's files and engine.
-func (s *Daemon) newReleases() *release.Releases {
-	names := engine.Names{Engine: s.engine}
-	return &release.Releases{
+func (s *Daemon) newReleases() *deploy.Releases {
+	names := docker.Names{Engine: s.engine}
+	return &deploy.Releases{
 		File: s.file, Projects: s.project.host, Survey: s.survey, Preflight: s.preflight, Unapplied: s.unapplied().Warnings,
 		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, PullThrough: s.pullThrough, Digest: names.Digest,
 		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes, ReadImageDirectory: s.readLocalImage, Try: s.tryInInstance,
-		SideProjects: func(p state.Project, restricted bool) release.Projects { return s.project.host.Side(p, restricted) },
+		SideProjects: func(p state.Project, restricted bool) deploy.Projects { return s.project.host.Side(p, restricted) },
 	}
 }
 
-// readLocalImage implements release.Releases.ReadImageDirectory. It fetches nothing, because a dry run uses it too.
+// readLocalImage implements deploy.Releases.ReadImageDirectory. It fetches nothing, because a dry run uses it too.
 func (s *Daemon) readLocalImage(ctx context.Context, image, dir string, read func(io.Reader) error) error {
 	has, err := s.engine.Has(ctx, image)
 	if has {
@@ -83,11 +83,11 @@ func (s *Daemon) survey(ctx context.Context, h state.Host, names []string) (map[
 
 // hostProject implements peer.Project.
 type hostProject struct {
-	*project.Host
-	*engine.Engine
+	*resolve.Host
+	*docker.Engine
 }
 
-// preflight implements release.Releases.Preflight.
+// preflight implements deploy.Releases.Preflight.
 func (s *Daemon) preflight(ctx context.Context, h state.Host, q preflight.Query) (preflight.Findings, error) {
 	if h.Name == s.options.Host || s.wire == nil {
 		return s.engine.Preflight(ctx, q)
@@ -97,7 +97,7 @@ func (s *Daemon) preflight(ctx context.Context, h state.Host, q preflight.Query)
 
 // useKeys makes the replica encrypt revisions.
 func (s *Daemon) useKeys(ctx context.Context, m *membership.Record) {
-	keys := &project.Keys{
+	keys := &resolve.Keys{
 		Host: s.options.Host, Ring: s.keys, Cluster: s.replica, Log: s.options.Log.With("part", "project"),
 		Create: func(ctx context.Context) error { _, err := s.projectSecret(ctx); return err },
 	}
@@ -121,9 +121,9 @@ func (s *Daemon) awaitsProject() bool {
 }
 
 // removalSteps returns the steps that delete what a side project has left on a real host.
-func (s *Daemon) removalSteps() []removal.Step {
-	return []removal.Step{
-		engine.Projects{Engine: s.engine}.Remove,
+func (s *Daemon) removalSteps() []upkeep.RemovalStep {
+	return []upkeep.RemovalStep{
+		docker.Projects{Engine: s.engine}.Remove,
 		func(_ context.Context, _ state.Cluster, p state.Project) error { return s.logs.RemoveProject(p.Name) },
 		func(_ context.Context, _ state.Cluster, p state.Project) error {
 			return s.project.host.RemoveSide(p.Name, p.Removal.Volumes)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // propose commits commands. It retries if the outcome is unknown, because a busy machine

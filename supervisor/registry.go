@@ -4,21 +4,21 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/peer"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // registry lets the hosts use each other's registry logins. The credentials stay on their host.
 type registry struct{ daemon *Daemon }
 
-// Look implements release.Names.
+// Look implements deploy.Names.
 func (r registry) Look(ctx context.Context, name string) (state.NamedImage, bool, error) {
-	return engine.Names{Engine: r.daemon.engine}.Look(ctx, name)
+	return docker.Names{Engine: r.daemon.engine}.Look(ctx, name)
 }
 
-// Fetch implements release.Names.
+// Fetch implements deploy.Names.
 func (r registry) Fetch(ctx context.Context, name string) error {
 	return r.daemon.node.Releases.Obtain(ctx, name)
 }
@@ -38,7 +38,7 @@ func (s *Daemon) pullThrough(ctx context.Context, h state.Host, image string) (s
 		err = s.engine.Fetch(ctx, pin.Image)
 	}
 	if err == nil {
-		err = engine.Names{Engine: s.engine}.Tag(ctx, pin.Image, image)
+		err = docker.Names{Engine: s.engine}.Tag(ctx, pin.Image, image)
 	}
 	if err != nil {
 		s.options.Log.WarnContext(ctx, "cannot pull an image through another host", "image", image, "host", h.Name, "err", err)

@@ -4,24 +4,23 @@ import (
 	"context"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/data/sandbox"
+	"github.com/supervisord/supervisord/internal/data/tasks"
+	"github.com/supervisord/supervisord/internal/decide/rehearsal"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal/sandbox"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/tempname"
-	"github.com/supervisord/supervisord/supervisor/peer"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/tasks"
 )
 
 // assembleSandbox creates the component that rehearses migrations on this host.
 func (s *Daemon) assembleSandbox() {
 	log := s.options.Log.With("part", "rehearsal")
 	images := &sandbox.Images{
-		Current: s.replica.Current, Has: engine.HasPinned(s.engine), Tags: engine.Names{Engine: s.engine}.Tags,
+		Current: s.replica.Current, Has: docker.HasPinned(s.engine), Tags: docker.Names{Engine: s.engine}.Tags,
 		Remove: s.engine.RemoveImage, Log: log,
 		Pin: func(ctx context.Context, image string) (string, error) {
-			named, _, err := engine.Names{Engine: s.engine}.Look(ctx, image)
+			named, _, err := docker.Names{Engine: s.engine}.Look(ctx, image)
 			return named.Pin.Image, err
 		},
 	}
@@ -41,8 +40,8 @@ func (s *Daemon) assembleSandbox() {
 
 // sandboxContainers implements sandbox.Containers.
 type sandboxContainers struct {
-	*engine.Engine
-	engine.Data
+	*docker.Engine
+	docker.Data
 	tasks *tasks.Runner
 }
 
@@ -55,7 +54,7 @@ func (c sandboxContainers) WithCopy(
 
 // StartJob implements sandbox.Containers.
 func (c sandboxContainers) StartJob(ctx context.Context, task, copyID string, spec state.Container) (string, error) {
-	return c.StartScratch(ctx, engine.Scratch{Task: task, Name: tempname.New("rehearsal-job"), Spec: spec, Joins: copyID})
+	return c.StartScratch(ctx, docker.Scratch{Task: task, Name: state.TempName("rehearsal-job"), Spec: spec, Joins: copyID})
 }
 
 // migrationBackend rehearses the migrations of deploys.

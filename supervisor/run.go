@@ -5,18 +5,18 @@ import (
 	"errors"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/idle"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/cluster/pool"
+	"github.com/supervisord/supervisord/internal/data/disks"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/images"
+	"github.com/supervisord/supervisord/internal/host/instances"
+	"github.com/supervisord/supervisord/internal/host/upkeep"
+	"github.com/supervisord/supervisord/internal/project/specsync"
+	"github.com/supervisord/supervisord/internal/project/watch"
 	"github.com/supervisord/supervisord/raftstore/wire"
-	"github.com/supervisord/supervisord/supervisor/compose/watch"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/idle"
-	"github.com/supervisord/supervisord/supervisor/images"
-	"github.com/supervisord/supervisord/supervisor/instances"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/keep"
-	"github.com/supervisord/supervisord/supervisor/internal/pool/bootstrap"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/volumes"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/peer"
-	"github.com/supervisord/supervisord/supervisor/specsync"
 )
 
 // Run runs until the context is done or a component fails, and returns the
@@ -67,17 +67,17 @@ func (s *Daemon) addEngineLoops() {
 	cluster := s.node.Cluster
 	l.Copies = s.project.copies.NewStep(cluster.Settled)
 	l.OneOffs = s.engine.OneOffs().Sweep
-	l.VolumeMeter = volumes.Meter{
+	l.VolumeMeter = disks.Meter{
 		Host: host, Cluster: cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
 	}.NewStep()
 	l.Unapplied = s.unapplied().NewStep(cluster)
 	l.ImageGC = images.NewGC(cluster, removeImage(s.engine), log.With("part", "images")).NewStep()
 	l.JobImages = s.jobImages.Run
 	l.Tags = s.tags.NewStep(cluster)
-	l.NetworkGC = engine.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: cluster.Connected}.NewStep()
+	l.NetworkGC = docker.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: cluster.Connected}.NewStep()
 	keepLog := log.With("part", "keep")
-	l.KeepVolumes = keep.Volumes{Host: host, Hold: s.data.HoldVolumes, Log: keepLog}.NewStep()
-	l.KeepImages = keep.Images{Host: host, Engine: s.engine, Store: s.imageCopies(), Log: keepLog}.NewStep()
+	l.KeepVolumes = upkeep.KeptVolumes{Host: host, Hold: s.data.HoldVolumes, Log: keepLog}.NewStep()
+	l.KeepImages = upkeep.KeptImages{Host: host, Engine: s.engine, Store: s.imageCopies(), Log: keepLog}.NewStep()
 }
 
 // serveHosts serves other hosts and joining hosts.
@@ -98,7 +98,7 @@ func (s *Daemon) serveHosts(ctx context.Context) error {
 		}
 		return key
 	}
-	machines := bootstrap.Server{Cluster: s.node.Cluster, Binary: s.binary, Log: log}
+	machines := pool.BootServer{Cluster: s.node.Cluster, Binary: s.binary, Log: log}
 	joining := machines.Handler(membership.NewJoinHandler(s.node.Cluster, sealKey, log))
 	return s.wire.Serve(ctx, s.withSources(peer.Handler(services, wire.Caller, log)), joining)
 }

@@ -5,13 +5,13 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/internal/containers/keep"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/upkeep"
 )
 
 // imageCopies returns this host's copies of the images of services that may sleep.
-func (s *Daemon) imageCopies() keep.Store {
-	return keep.Store{Dir: filepath.Join(s.options.StateDir, "images")}
+func (s *Daemon) imageCopies() upkeep.ImageStore {
+	return upkeep.ImageStore{Dir: filepath.Join(s.options.StateDir, "images")}
 }
 
 // fromCopyOr returns a function that loads a missing image from this host's copy, or else calls fetch.
@@ -30,7 +30,7 @@ func (s *Daemon) fromCopyOr(fetch func(context.Context, string) error) func(cont
 
 // Save writes an image for another host. It uses this host's copy if Docker has lost the image.
 func (i imageSource) Save(ctx context.Context, ref string, to io.Writer) error {
-	if has, err := engine.HasPinned(i.Engine)(ctx, ref); (err != nil || !has) && i.copies.Has(ref) {
+	if has, err := docker.HasPinned(i.Engine)(ctx, ref); (err != nil || !has) && i.copies.Has(ref) {
 		return i.copies.Save(ctx, ref, to)
 	}
 	return i.Engine.Save(ctx, ref, to)

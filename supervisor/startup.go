@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/release"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/project/deploy"
 )
 
 const (
@@ -28,7 +28,7 @@ func (b releaseBackend) Deploy(ctx context.Context, d exchange.Deploy) (exchange
 // awaitStartup waits until the host is connected to a leader and the compose file
 // that a new cluster starts with is committed or rejected, if there is one. After a
 // timeout it returns nil, and the deploy reports what is wrong.
-func awaitStartup(ctx context.Context, cluster release.Cluster, host string, noProject bool) error {
+func awaitStartup(ctx context.Context, cluster deploy.Cluster, host string, noProject bool) error {
 	for start := time.Now(); ; {
 		c, _ := cluster.Current()
 		self, _ := c.Hosts.Get(host)

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // The first host is the one that could create a second cluster once its Raft log is gone.

@@ -3,8 +3,8 @@ package supervisor
 import (
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/replica"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/replica"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // storageRecords gives the engine the current storage records of one host.
@@ -13,19 +13,19 @@ type storageRecords struct {
 	host    string
 }
 
-// Expected implements engine.Records.
+// Expected implements docker.Records.
 func (r storageRecords) Expected() []state.Storage {
 	c, _ := r.replica.Current()
 	return c.ExpectedStorage(r.host)
 }
 
-// Keeps implements engine.Records.
+// Keeps implements docker.Records.
 func (r storageRecords) Keeps(service, revision string, m state.Mount) bool {
 	c, _ := r.replica.Current()
 	return !r.deletesVolumes(c, service) && c.KeepsVolume(service, revision, m)
 }
 
-// KeepsWrites implements engine.Records.
+// KeepsWrites implements docker.Records.
 func (r storageRecords) KeepsWrites(service, revision string, m state.Mount) bool {
 	c, _ := r.replica.Current()
 	return !r.deletesVolumes(c, service) && c.KeepsWrites(service, revision, m)

@@ -7,7 +7,7 @@ const path = require("path");
 const ts = require(process.env.TYPESCRIPT || "/usr/share/nodejs/typescript");
 const { declarations } = require("./types.js");
 
-const files = path.join(__dirname, "../../supervisor/api/page/files");
+const files = path.join(__dirname, "../../internal/server/ui/files");
 const openAPI = JSON.parse(fs.readFileSync(0, "utf8"));
 fs.writeFileSync(path.join(__dirname, "api.d.ts"), declarations(openAPI));
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // Host runs the tools on this host for an external database. A daemon running
@@ -121,7 +121,7 @@ func copyOf(path string) (*os.File, error) {
 		return nil, fmt.Errorf("copy %s: %w", path, err)
 	}
 	to := os.NewFile(uintptr(fd), "credentials")
-	_, err = to.Write(textfile.Decode(data))
+	_, err = to.Write(text.Decode(data))
 	if err == nil {
 		err = to.Chmod(0o600)
 	}

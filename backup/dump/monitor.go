@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // Activity describes how busy a database server is.
@@ -216,7 +216,7 @@ func failed(lines []string, mark string) error {
 		if err != nil {
 			return fmt.Errorf("parse exit code %q: %w", code, err)
 		}
-		return &ToolError{Code: n, Words: excerpt.Head(words, maxStderr)}
+		return &ToolError{Code: n, Words: text.Head(words, maxStderr)}
 	}
 	return nil
 }

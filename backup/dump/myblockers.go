@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 )
 
 const (

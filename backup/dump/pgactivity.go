@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/excerpt"
-	"github.com/supervisord/supervisord/internal/sqltext"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // pgActivity reads pg_stat_activity and pg_stat_replication. An account without
@@ -91,7 +90,7 @@ func (pgActivity) read(lines []string) (Activity, error) {
 		a.Clients = append(a.Clients, c.Client)
 	}
 	for _, s := range f.Statements {
-		s.Application, s.Text = excerpt.Line(s.Application), excerpt.Head(excerpt.Line(sqltext.Redact(s.Text)), maxStatement)
+		s.Application, s.Text = text.Line(s.Application), text.Head(text.Line(text.RedactSQL(s.Text)), maxStatement)
 		a.SlowStatements = append(a.SlowStatements, s)
 	}
 	if f.Lag != nil {

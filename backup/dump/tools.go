@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // tools runs shell scripts where the database runs.
@@ -40,7 +40,7 @@ const maxStderr = 2000
 
 // run runs a script with arguments, which must not be secret.
 func (t tools) run(ctx context.Context, script string, stdin io.Reader, stdout io.Writer, args ...string) error {
-	var stderr excerpt.TailWriter
+	var stderr text.TailWriter
 	// A session sends blank lines while it is idle, which are not progress.
 	if _, session := stdin.(*typed); stdin != nil && !session {
 		stdin = countingReader{stdin, t.moved}
@@ -56,7 +56,7 @@ func (t tools) run(ctx context.Context, script string, stdin io.Reader, stdout i
 	case err != nil:
 		return err
 	case code != 0:
-		return &ToolError{code, excerpt.Tail(strings.TrimSpace(stderr.String()), maxStderr)}
+		return &ToolError{code, text.Tail(strings.TrimSpace(stderr.String()), maxStderr)}
 	}
 	return nil
 }

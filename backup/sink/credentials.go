@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // Credentials holds S3 credentials. They are read from a file or the
@@ -31,7 +31,7 @@ func ReadCredentials(file string) (Credentials, error) {
 	if info.Mode().Perm()&0o077 != 0 {
 		return c, fmt.Errorf("S3 credentials: %s is accessible to other users (mode %04o); run chmod 600 on it", file, info.Mode().Perm())
 	}
-	text, err := textfile.Read(file)
+	text, err := text.ReadFile(file)
 	if err != nil {
 		return c, fmt.Errorf("S3 credentials: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/internal/diskspace"
+	"github.com/supervisord/supervisord/internal/base/diskspace"
 )
 
 // Dir is a local or mounted directory on this host. Its files are accessible

@@ -1,6 +1,6 @@
 package sink
 
-import "github.com/supervisord/supervisord/internal/diskspace"
+import "github.com/supervisord/supervisord/internal/base/diskspace"
 
 // CheckReserve returns an error that wraps syscall.ENOSPC if the directory's file system has less
 // free space than its reserve. Uploads check this themselves.

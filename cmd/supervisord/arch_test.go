@@ -26,29 +26,29 @@ const module = "github.com/supervisord/supervisord"
 // import it. The longest match applies.
 func ownedBy() map[string][]string {
 	return map[string][]string{
-		"github.com/docker/docker":            {"supervisor/engine"},
-		"github.com/cpuguy83/dockercfg":       {"supervisor/engine"},
-		"github.com/docker/go-connections":    {"supervisor/engine"},
-		"github.com/shirou/gopsutil":          {"supervisor/sample"},
-		"github.com/compose-spec":             {"supervisor/compose", "supervisor/internal/filekeys"},
-		"github.com/google/renameio":          {"internal/durable", "test/internal/clocktest"},
-		"github.com/fsnotify":                 {"supervisor/compose/watch"},
-		"go.yaml.in/yaml":                     {"supervisor/compose", "test/internal/mutants", "supervisor/internal/filekeys"},
+		"github.com/docker/docker":            {"internal/host/docker"},
+		"github.com/cpuguy83/dockercfg":       {"internal/host/docker"},
+		"github.com/docker/go-connections":    {"internal/host/docker"},
+		"github.com/shirou/gopsutil":          {"internal/observe/sample"},
+		"github.com/compose-spec":             {"internal/project/compose", "internal/decide/filekeys"},
+		"github.com/google/renameio":          {"internal/base/durable", "test/internal/clocktest"},
+		"github.com/fsnotify":                 {"internal/project/watch"},
+		"go.yaml.in/yaml":                     {"internal/project/compose", "test/internal/mutants", "internal/decide/filekeys"},
 		"github.com/prometheus/client_golang": {"supervisor/api"},
-		"github.com/prometheus/client_model":  {"supervisor/appmetric"},
-		"github.com/prometheus/common":        {"supervisor/appmetric"},
+		"github.com/prometheus/client_model":  {"internal/observe/appmetric"},
+		"github.com/prometheus/common":        {"internal/observe/appmetric"},
 		"github.com/hashicorp/raft":           {"raftstore"},
 		"github.com/hashicorp/raft-wal":       {"raftstore"},
-		"github.com/caddyserver/certmagic":    {"supervisor/certs"},
-		"github.com/mholt/acmez":              {"supervisor/certs"},
-		"github.com/libdns":                   {"supervisor/internal/ingress/dnszone"},
-		"github.com/hetznercloud":             {"supervisor/internal/pool/hetzner"},
-		"go.uber.org/zap":                     {"supervisor/certs"},
+		"github.com/caddyserver/certmagic":    {"internal/ingress/certs"},
+		"github.com/mholt/acmez":              {"internal/ingress/certs"},
+		"github.com/libdns":                   {"internal/ingress/dnszone"},
+		"github.com/hetznercloud":             {"internal/cluster/pool/hetzner"},
+		"go.uber.org/zap":                     {"internal/ingress/certs"},
 		"github.com/netresearch/go-cron":      {"backup"},
 		"filippo.io/age":                      {"backup"},
 		"github.com/klauspost/compress":       {"backup"},
-		"github.com/fxamacker/cbor":           {"supervisor/peer"},
-		"github.com/aws":                      {"backup/sink", "supervisor/internal/ingress/dnszone"},
+		"github.com/fxamacker/cbor":           {"internal/cluster/peer"},
+		"github.com/aws":                      {"backup/sink", "internal/ingress/dnszone"},
 		"github.com/spf13/cobra":              {"cmd/supervisord"},
 	}
 }
@@ -56,18 +56,18 @@ func ownedBy() map[string][]string {
 // pure returns the packages that must do no I/O.
 func pure() []string {
 	return []string{
-		"autoscale", "lbconfig", "lbconfig/accesslog", "supervisor/state", "supervisor/plan", "supervisor/plan/internal/pool",
-		"internal/hostaddr", "internal/route", "supervisor/internal/about", "supervisor/internal/ingress/routestats",
-		"supervisor/internal/postgres/failover", "supervisor/internal/postgres/rehearsal", "supervisor/internal/ingress/domains",
-		"supervisor/capacity", "supervisor/problems", "supervisor/internal/storage/dbversion", "supervisor/internal/diff",
-		"supervisor/internal/symptoms", "supervisor/wording", "internal/quote", "internal/suggest", "cmd/supervisord/internal/kubernetes",
-		"supervisor/internal/preflight", "supervisor/internal/filekeys",
+		"autoscale", "lbconfig", "lbconfig/accesslog", "internal/state", "internal/decide/plan", "internal/decide/poolsize",
+		"internal/base/hostaddr", "internal/decide/traffic", "internal/decide/problems", "internal/decide/traffic",
+		"internal/data/failover", "internal/decide/rehearsal", "internal/decide/domains",
+		"internal/decide/capacity", "internal/decide/problems", "internal/decide/dbversion", "internal/decide/diff",
+		"internal/observe/health", "internal/state/wording", "internal/base/text", "internal/base/suggest", "cmd/supervisord/internal/kubernetes",
+		"internal/decide/preflight", "internal/decide/filekeys",
 	}
 }
 
 // pureFiles returns the files that must do no I/O although their packages may.
 func pureFiles() []string {
-	return []string{"backup/schedule.go", "backup/retention.go", "supervisor/internal/postgres/locks/decide.go"}
+	return []string{"backup/schedule.go", "backup/retention.go", "internal/data/locks/decide.go"}
 }
 
 // The maximum sizes of a file, in words; see the function words. A line has about four. Tests have tables.
@@ -96,14 +96,14 @@ func (s source) test() bool { return strings.HasSuffix(s.file, "_test.go") || fo
 // forTests reports whether pkg is a test helper package, such as agenttest or
 // rafttest, or is nested in one.
 func forTests(pkg string) bool {
-	return under(pkg, "internal/testenv") ||
+	return under(pkg, "internal/testkit/testenv") ||
 		slices.ContainsFunc(strings.Split(pkg, "/"), func(e string) bool { return strings.HasSuffix(e, "test") })
 }
 
 // program reports whether the file is part of a command, where root contexts
 // may be created.
 func (s source) program() bool {
-	return under(s.pkg, "cmd") || under(s.pkg, "internal/demo") || under(s.pkg, "internal/rig") || s.tree.Name.Name == "main"
+	return under(s.pkg, "cmd") || under(s.pkg, "internal/demo") || under(s.pkg, "internal/demo/rig") || s.tree.Name.Name == "main"
 }
 
 func under(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
@@ -181,7 +181,7 @@ func importRule(s source) []string {
 		own, ok := strings.CutPrefix(p, module+"/")
 		switch {
 		case !ok:
-		case own == "supervisor/internal/stateformat":
+		case own == "internal/state/stateformat":
 			// The package has only constants and imports nothing, so it adds no dependency.
 		case forTests(own):
 			found = append(found, s.whole("%s is for tests only", own))
@@ -374,39 +374,39 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 	}{
 		{
 			"a leaf knows nobody", "imports", "autoscale", "a.go",
-			`import ` + own + `supervisor/state"`, "autoscale may not import supervisor/state",
+			`import ` + own + `internal/state"`, "autoscale may not import internal/state",
 		},
-		{"an allowed arrow", "imports", "supervisor/plan", "a.go", `import ` + own + `autoscale"`, ""},
+		{"an allowed arrow", "imports", "internal/decide/plan", "a.go", `import ` + own + `autoscale"`, ""},
 		{
-			"an arrow the other way", "imports", "supervisor/state", "a.go",
-			`import ` + own + `supervisor/plan"`, "supervisor/state may not import supervisor/plan",
+			"an arrow the other way", "imports", "internal/state", "a.go",
+			`import ` + own + `internal/decide/plan"`, "internal/state may not import internal/decide/plan",
 		},
-		{"tests may", "imports", "supervisor/state", "a_test.go", `import ` + own + `supervisor/plan"`, ""},
+		{"tests may", "imports", "internal/state", "a_test.go", `import ` + own + `internal/decide/plan"`, ""},
 		{"packages for tests may", "imports", "raftstore/rafttest", "a.go", `import ` + own + `raftstore"`, ""},
 		{"nobody else knows those", "imports", "supervisor", "a.go", `import ` + own + `raftstore/rafttest"`, "is for tests only"},
 		{"a new package needs a row", "imports", "supervisor/utils", "a.go", ``, "no row in mayImport"},
 
 		{
-			"a stranger imports Docker's client", "dependencies", "supervisor/agent", "a.go",
-			`import "github.com/docker/docker/client"`, "only supervisor/engine may import",
+			"a stranger imports Docker's client", "dependencies", "internal/host/agent", "a.go",
+			`import "github.com/docker/docker/client"`, "only internal/host/docker may import",
 		},
-		{"its owner", "dependencies", "supervisor/engine", "a.go", `import "github.com/docker/docker/client"`, ""},
-		{"its owner's tests", "dependencies", "supervisor/engine/enginetest", "a.go", `import "github.com/docker/docker/client"`, ""},
+		{"its owner", "dependencies", "internal/host/docker", "a.go", `import "github.com/docker/docker/client"`, ""},
+		{"its owner's tests", "dependencies", "internal/host/docker/enginetest", "a.go", `import "github.com/docker/docker/client"`, ""},
 		{
-			"another package for tests", "dependencies", "supervisor/agent/agenttest", "a.go",
-			`import "github.com/docker/docker/client"`, "only supervisor/engine may import",
+			"another package for tests", "dependencies", "internal/host/agent/agenttest", "a.go",
+			`import "github.com/docker/docker/client"`, "only internal/host/docker may import",
 		},
-		{"a name that begins alike", "dependencies", "supervisor/compose", "a.go", `import "github.com/docker/go-units"`, ""},
+		{"a name that begins alike", "dependencies", "internal/project/compose", "a.go", `import "github.com/docker/go-units"`, ""},
 		{"raft elsewhere", "dependencies", "supervisor", "a.go", `import "github.com/hashicorp/raft"`, "only raftstore may import"},
 		{
 			"gopsutil elsewhere", "dependencies", "supervisor", "a.go",
-			`import "github.com/shirou/gopsutil/v3/cpu"`, "only supervisor/sample may import",
+			`import "github.com/shirou/gopsutil/v3/cpu"`, "only internal/observe/sample may import",
 		},
 		{
 			"certmagic elsewhere", "dependencies", "supervisor", "a.go",
-			`import "github.com/caddyserver/certmagic"`, "only supervisor/certs may import",
+			`import "github.com/caddyserver/certmagic"`, "only internal/ingress/certs may import",
 		},
-		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only supervisor/compose and test/"},
+		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only internal/project/compose and test/"},
 		{
 			"Prometheus elsewhere", "dependencies", "supervisor", "a.go",
 			`import "github.com/prometheus/client_golang/prometheus"`, "only supervisor/api may import",
@@ -417,17 +417,17 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		{"a clock by another name", "purity", "autoscale", "a.go", `import t "time"; var x = t.Since(t.Time{})`, "uses time.Since"},
 		{"a clock by a dot", "purity", "autoscale", "a.go", `import . "time"; var x = Now()`, "with a dot"},
 		{"durations are fine", "purity", "autoscale", "a.go", `import "time"; const x = time.Second`, ""},
-		{"a clock where it may be", "purity", "supervisor/agent", "a.go", `import "time"; var x = time.Now()`, ""},
+		{"a clock where it may be", "purity", "internal/host/agent", "a.go", `import "time"; var x = time.Now()`, ""},
 		{"a clock in a test", "purity", "autoscale", "a_test.go", `import "time"; var x = time.Now()`, ""},
-		{"a timer", "purity", "supervisor/plan", "a.go", `import "time"; var x = time.NewTimer(1)`, "uses time.NewTimer"},
-		{"a wait", "purity", "supervisor/state", "a.go", `import ` + own + `internal/ctxtime"; var x = ctxtime.Sleep`, "ctxtime.Sleep"},
-		{"a backoff is a formula", "purity", "supervisor/state", "a.go", `import ` + own + `internal/ctxtime"; var x = ctxtime.Backoff`, ""},
-		{"a file", "purity", "supervisor/state", "a.go", `import "os"`, `may not import "os"`},
+		{"a timer", "purity", "internal/decide/plan", "a.go", `import "time"; var x = time.NewTimer(1)`, "uses time.NewTimer"},
+		{"a wait", "purity", "internal/state", "a.go", `import ` + own + `internal/base/ctxtime"; var x = ctxtime.Sleep`, "ctxtime.Sleep"},
+		{"a backoff is a formula", "purity", "internal/state", "a.go", `import ` + own + `internal/base/ctxtime"; var x = ctxtime.Backoff`, ""},
+		{"a file", "purity", "internal/state", "a.go", `import "os"`, `may not import "os"`},
 		{"a process", "purity", "lbconfig", "a.go", `import "os/exec"`, `may not import "os/exec"`},
 		{"a connection", "purity", "lbconfig", "a.go", `import "net/http"`, `may not import "net/http"`},
 		{"an address is a value", "purity", "lbconfig", "a.go", `import "net/netip"`, ""},
-		{"dice", "purity", "supervisor/plan", "a.go", `import "math/rand/v2"`, `may not import "math/rand/v2"`},
-		{"good dice", "purity", "supervisor/state", "a.go", `import "crypto/rand"`, `may not import "crypto/rand"`},
+		{"dice", "purity", "internal/decide/plan", "a.go", `import "math/rand/v2"`, `may not import "math/rand/v2"`},
+		{"good dice", "purity", "internal/state", "a.go", `import "crypto/rand"`, `may not import "crypto/rand"`},
 		{"a goroutine", "purity", "autoscale", "a.go", `func f() { go f() }`, "starts no goroutine"},
 		{"a channel", "purity", "autoscale", "a.go", `func f(c chan int) { c <- 1 }`, "has no channels"},
 		{"nginx's process may have all", "purity", "lbconfig/nginx", "a.go", `import "os/exec"; func f() { go f() }`, ""},
@@ -439,7 +439,7 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		{"a sleep", "no sleep", "supervisor", "a.go", `import "time"; func f() { time.Sleep(1) }`, "uses time.Sleep"},
 		{"a sleep in a test", "no sleep", "supervisor", "a_test.go", `import "time"; func f() { time.Sleep(1) }`, ""},
 		{"a context from nowhere", "contexts", "supervisor", "a.go", `import "context"; var x = context.Background()`, "uses context.Background"},
-		{"a context to be done", "contexts", "supervisor/engine", "a.go", `import "context"; var x = context.TODO()`, "uses context.TODO"},
+		{"a context to be done", "contexts", "internal/host/docker", "a.go", `import "context"; var x = context.TODO()`, "uses context.TODO"},
 		{"a context in a command", "contexts", "cmd/supervisord", "a.go", `import "context"; var x = context.Background()`, ""},
 
 		{"a long file", "length", "supervisor", "a.go", strings.Repeat("var _ int;", maxWords/2), "2001 words, want at most 2000"},

@@ -45,7 +45,7 @@ var ErrNoSource = errors.New("no supervisord checkout")
 
 // Build compiles examples/backend, builds an image from scratch with
 // Dockerfile.scratch, and returns its name, which is unique to this run. It
-// pulls nothing. It uses the docker command, because only supervisor/engine may
+// pulls nothing. It uses the docker command, because only internal/host/docker may
 // use the Docker API and that package does not build images. The build context
 // is a directory with two files, which works with both the classic builder and
 // BuildKit.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 func docker(t *testing.T, args ...string) string {

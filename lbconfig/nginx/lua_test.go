@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // claimVersion returns a directive with which the Lua module reports another version of nginx.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 

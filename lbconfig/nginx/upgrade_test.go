@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 

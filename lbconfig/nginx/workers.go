@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 )
 
 // A worker sets its process title when it is ready, and changes it when it

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/internal/base/durable"
 )
 
 // identityFile holds the key, the certificate and the CA together, so that they

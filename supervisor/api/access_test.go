@@ -12,11 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/server/auth"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/api/signin"
-	"github.com/supervisord/supervisord/supervisor/internal/audit"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 const (
@@ -29,7 +28,7 @@ type daemon struct {
 	*apitest.Backend
 	t           *testing.T
 	socket, tcp http.Handler
-	trail       *audit.Trail
+	trail       *auth.Trail
 }
 
 // upgraded returns the example with a host that supports the current format.
@@ -42,7 +41,7 @@ func upgraded() *apitest.Backend {
 }
 
 func newDaemon(t *testing.T, b *apitest.Backend, change ...func(*api.Options)) daemon {
-	d, desk := daemon{Backend: b, t: t, trail: audit.New(b, quiet())}, &signin.Desk{}
+	d, desk := daemon{Backend: b, t: t, trail: auth.NewTrail(b, quiet())}, &auth.SignInDesk{}
 	shared := func(o *api.Options) { o.SignIns, o.Page, o.Audit = desk, "http://127.0.0.1:9370/", d.trail }
 	d.socket = handler(b, shared)
 	d.tcp = handler(b, append(change, shared, func(o *api.Options) { o.Trusted, o.Token = false, fileToken })...)
@@ -192,7 +191,7 @@ func TestStreamsEndWithTheirCredential(t *testing.T) {
 		{"token on a partitioned host", false, partition, http.StatusServiceUnavailable},
 		{"session's token revoked", true, revoke, http.StatusForbidden},
 		{"session's token on a partitioned host", true, partition, http.StatusServiceUnavailable},
-		{"session expired", true, func(d daemon, _ string) { d.Advance(signin.KeyTTL) }, http.StatusForbidden},
+		{"session expired", true, func(d daemon, _ string) { d.Advance(auth.KeyTTL) }, http.StatusForbidden},
 		{
 			"signed out", true, func(d daemon, key string) { d.expect(http.StatusOK, key, http.MethodDelete, "/v1/sign-in", "") },
 			http.StatusForbidden,

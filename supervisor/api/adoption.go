@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Takeover is the response to GET /v1/takeover?container=[HOST/]NAME=SERVICE

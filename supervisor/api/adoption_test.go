@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestAdoptionEndpoints(t *testing.T) {

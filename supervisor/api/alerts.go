@@ -9,10 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/about"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/wording"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/wording"
 )
 
 // Alerts is the response to GET /v1/alerts: the raised alerts and their
@@ -136,7 +135,7 @@ func splitSubject(subject string) (kind, name string) {
 func (v view) hasAlert(subject string) bool {
 	for a := range v.Alerts.Values() {
 		if a.Subject == subject && a.Project == v.project {
-			return !about.Host.Is(subject)
+			return !problems.AboutHost.Is(subject)
 		}
 	}
 	return false
@@ -152,16 +151,16 @@ func (v view) subject(text string) (string, error) {
 	v = v.unfiltered()
 	known := map[string]bool{}
 	for name := range v.Services() {
-		known[about.Service.Subject(name)] = true
+		known[problems.AboutService.Subject(name)] = true
 	}
 	for name := range v.Hosts.All() {
-		known[about.Host.Subject(name)] = true
+		known[problems.AboutHost.Subject(name)] = true
 	}
 	for name := range v.Spec.Notify.Receivers {
-		known[about.Receiver.Subject(name)] = true
+		known[problems.AboutReceiver.Subject(name)] = true
 	}
 	for _, name := range v.backedUp() {
-		known[about.Backups.Subject(name)] = true
+		known[problems.AboutBackups.Subject(name)] = true
 	}
 	for a := range v.Alerts.Values() {
 		known[a.Subject], known[a.Key] = true, true
@@ -180,7 +179,7 @@ func (v view) subject(text string) (string, error) {
 		}
 	}
 	// Prefer a service over its backups.
-	if len(meant) == 1 || (slices.Contains(meant, about.Service.Subject(text)) && !slices.Contains(meant, about.Host.Subject(text))) {
+	if len(meant) == 1 || (slices.Contains(meant, problems.AboutService.Subject(text)) && !slices.Contains(meant, problems.AboutHost.Subject(text))) {
 		return meant[len(meant)-1], nil
 	}
 	if len(meant) > 1 {

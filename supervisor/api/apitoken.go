@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Identity is the response to GET /v1/whoami.

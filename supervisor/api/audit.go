@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/excerpt"
-	"github.com/supervisord/supervisord/supervisor/session"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/cluster/session"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Audit is the response to GET /v1/audit.
@@ -140,7 +140,7 @@ func (s *server) record(r *http.Request, status int) {
 	}
 	s.Audit.Record(r.Context(), state.AuditEntry{
 		At: s.Now().UTC(), Who: cmp.Or(c.name, "unknown"), From: c.from, Host: s.backend.Local().Host, Status: status,
-		Action: excerpt.Head(r.Method+" "+r.URL.EscapedPath(), maxAuditText), Detail: excerpt.Head(strings.Join(c.details, " "), maxAuditText),
+		Action: text.Head(r.Method+" "+r.URL.EscapedPath(), maxAuditText), Detail: text.Head(strings.Join(c.details, " "), maxAuditText),
 	})
 }
 
@@ -148,7 +148,7 @@ var plainValue = regexp.MustCompile(`^[\w.,:/@=+-]+$`)
 
 // note adds a parameter to the request's audit entry. It must not be secret.
 func (c *caller) note(name, value string) {
-	if value = excerpt.Head(value, maxAuditValue); !plainValue.MatchString(value) {
+	if value = text.Head(value, maxAuditValue); !plainValue.MatchString(value) {
 		value = strconv.Quote(value)
 	}
 	c.details = append(c.details, name+"="+value)
@@ -294,5 +294,5 @@ func (c *caller) attribute(claim string) string {
 	if who == "" || namesCaller || numberedUser.MatchString(who) {
 		return action + c.name
 	}
-	return fmt.Sprintf("%s%s (client user %q)", action, c.name, excerpt.Head(who, maxClaim))
+	return fmt.Sprintf("%s%s (client user %q)", action, c.name, text.Head(who, maxClaim))
 }

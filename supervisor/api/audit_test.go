@@ -17,10 +17,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/server/auth"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/internal/audit"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func auditLines(t *testing.T, h http.Handler, query string) (lines []string) {
@@ -119,7 +119,7 @@ func (u *uncertain) Propose(ctx context.Context, cmds ...state.Command) error {
 func TestAuditEntriesWaitForALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &uncertain{Backend: upgraded()}
-		trail := audit.New(cluster, quiet())
+		trail := auth.NewTrail(cluster, quiet())
 		go trail.Run(t.Context())
 		here, other := handler(cluster.Backend, func(o *api.Options) { o.Audit = trail }), handler(cluster.Backend)
 		check := func(wantHere, wantOther, wantPending int) {

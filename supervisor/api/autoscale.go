@@ -3,8 +3,8 @@ package api
 import (
 	"net/http"
 
-	"github.com/supervisord/supervisord/supervisor/api/internal/scalekeys"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/observe/series"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // autoscaleEdit is the body of POST /v1/services/{name}/autoscale.
@@ -23,7 +23,7 @@ type autoscaleEditor interface {
 // scalingParams returns the query parameters of a preview.
 func scalingParams() (params []param) {
 	const meaning = "Proposed value of this x-autoscale key: a count, a rate per second, seconds, or a fraction (0.7 is 70%)"
-	for _, key := range scalekeys.Keys() {
+	for _, key := range series.ScaleKeys() {
 		params = append(params, param{key, paramString, meaning})
 	}
 	return params
@@ -45,7 +45,7 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 	case service.Autoscale == nil:
 		return nil, &Error{Status: http.StatusConflict, Message: name + " is not autoscaled", Hint: "add x-autoscale to the compose file"}
 	}
-	_, keys, err := scalekeys.EditService(*service.Autoscale, service.Idle > 0, body.Values)
+	_, keys, err := series.EditService(*service.Autoscale, service.Idle > 0, body.Values)
 	switch {
 	case err != nil:
 		return nil, invalid("body: values: %v", err)
@@ -70,7 +70,7 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 	v := s.view(r)
 	found, _ := v.Releases.Get(state.ReleaseKey(done.Revision))
 	if p := found.Spec.Services[name].Autoscale; p != nil {
-		if _, left, err := scalekeys.EditService(*p, found.Spec.Services[name].Idle > 0, body.Values); err != nil || len(left) > 0 {
+		if _, left, err := series.EditService(*p, found.Spec.Services[name].Idle > 0, body.Values); err != nil || len(left) > 0 {
 			return nil, &Error{Status: http.StatusConflict, Message: "the compose file was changed, but an override file sets these keys too", Hint: "edit the override file and deploy it"}
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/api/series"
-	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/observe/series"
+	"github.com/supervisord/supervisord/internal/server/apitest"
 )
 
 func TestPreviewSimulatesOtherSettings(t *testing.T) {

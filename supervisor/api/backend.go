@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/session"
+	"github.com/supervisord/supervisord/internal/decide/capacity"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
+	"github.com/supervisord/supervisord/internal/observe/series"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
-	"github.com/supervisord/supervisord/supervisor/api/series"
-	"github.com/supervisord/supervisord/supervisor/capacity"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/routestats"
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/session"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Backend is the API's view of the daemon, with one interface per group of
@@ -171,7 +171,7 @@ type Local struct {
 	// rebuilt from its reports, links and machine data, which are newer.
 	Facts map[string]problems.Facts `json:"-"`
 	// FailingRoutes lists the routes that have been failing since a release.
-	FailingRoutes []routestats.Finding `json:"-"`
+	FailingRoutes []traffic.Finding `json:"-"`
 	// Connections lists the usage of each database's connections.
 	Connections []plan.ConnectionUsage `json:"-"`
 	// Stalled is the reason why this host's loop counts as stuck, or empty if

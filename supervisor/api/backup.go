@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Backups is the response to GET /v1/backups?service=NAME.

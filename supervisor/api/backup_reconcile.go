@@ -5,7 +5,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Reconciliation is the response to POST /v1/backups/reconcile.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 )
 
 // LocationBackend reads backup targets.

@@ -12,11 +12,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/supervisor/api/internal/peercred"
-	"github.com/supervisord/supervisord/supervisor/api/signin"
-	"github.com/supervisord/supervisord/supervisor/internal/redact"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/server/auth"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/redact"
 )
 
 // Kinds of callers, as reported by GET /v1/whoami.
@@ -93,7 +92,7 @@ func withPeer(ctx context.Context, conn net.Conn) context.Context {
 	if !ok {
 		return ctx
 	}
-	return context.WithValue(ctx, peerKey{}, sync.OnceValues(func() (peercred.Peer, error) { return peercred.Of(unix) }))
+	return context.WithValue(ctx, peerKey{}, sync.OnceValues(func() (auth.Peer, error) { return auth.PeerOf(unix) }))
 }
 
 // socketCaller returns the caller of a request on the Unix socket.
@@ -103,7 +102,7 @@ func (s *server) socketCaller(r *http.Request) *caller {
 		return c
 	}
 	c.name = "an unknown user"
-	if lookup, ok := r.Context().Value(peerKey{}).(func() (peercred.Peer, error)); ok {
+	if lookup, ok := r.Context().Value(peerKey{}).(func() (auth.Peer, error)); ok {
 		peer, err := lookup()
 		if err != nil {
 			s.Log.WarnContext(r.Context(), "cannot identify the user of the socket", "err", err)
@@ -246,7 +245,7 @@ func (s *server) validToken(c state.Cluster, hash string) (state.APIToken, bool)
 
 // honors reports whether a browser's grant is still valid: browsers have not been signed
 // out since, and the token that created its link, if any, is valid.
-func (s *server) honors(c state.Cluster, g signin.Grant) bool {
+func (s *server) honors(c state.Cluster, g auth.Grant) bool {
 	if g.SignOuts != c.Access.SignOuts {
 		return false
 	}
@@ -254,8 +253,8 @@ func (s *server) honors(c state.Cluster, g signin.Grant) bool {
 	return valid || g.TokenHash == ""
 }
 
-// roleOf returns a grant's role. A code from signin.Desk.Code grants everything.
-func roleOf(g signin.Grant) state.APIRole { return cmp.Or(state.APIRole(g.Role), state.APIAdmin) }
+// roleOf returns a grant's role. A code from auth.SignInDesk.Code grants everything.
+func roleOf(g auth.Grant) state.APIRole { return cmp.Or(state.APIRole(g.Role), state.APIAdmin) }
 
 const (
 	// clusterWait is how long a new request waits for this host to catch up with the

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Canary is the response to GET /v1/canary. It describes the current canary,

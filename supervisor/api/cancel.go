@@ -6,8 +6,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Cancel is the body of POST /v1/cancel.

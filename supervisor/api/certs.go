@@ -10,26 +10,26 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/decide/domains"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/observe/health"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/allowance"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains"
-	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Certificate states.
 const (
 	// CertGood means that the certificate is valid.
-	CertGood = symptoms.CertGood
+	CertGood = health.CertGood
 	// CertNone means that there is no certificate, so the hostname is served
 	// with an untrusted one.
-	CertNone = symptoms.CertNone
+	CertNone = health.CertNone
 	// CertOverdue means that the certificate is valid but should have been
 	// renewed by now.
-	CertOverdue = symptoms.CertOverdue
+	CertOverdue = health.CertOverdue
 	// CertExpired means that the certificate has expired.
-	CertExpired = symptoms.CertExpired
+	CertExpired = health.CertExpired
 )
 
 // Certs is the response to GET /v1/certs, sorted by name.
@@ -124,7 +124,7 @@ func CertsOf(c state.Cluster, now time.Time) Certs { return view{Cluster: c, now
 //
 // Deprecated: The daemon no longer calls this function. Use the problems in Status.
 func CertsHealth(c state.Cluster, now time.Time, problems map[string]string) (status, detail string, ok bool) {
-	return symptoms.CertsHealth(c, now, problems)
+	return health.CertsHealth(c, now, problems)
 }
 
 func (v view) certs() Certs {
@@ -152,7 +152,7 @@ func (v view) cert(h state.SecureHost) Cert {
 		out.NotBefore = c.NotBefore
 		out.NotAfter = c.NotAfter
 		out.Imported = c.CA == ""
-		out.State = symptoms.CertState(c, v.now)
+		out.State = health.CertState(c, v.now)
 	}
 	if _, covered := v.CoveringCertificate(h, v.now); covered {
 		out.Waits = "it uses the certificate for " + c.Name
@@ -188,7 +188,7 @@ func (v view) cert(h state.SecureHost) Cert {
 			out.NextAttempt = again
 			out.Waits = "the daily order limit has been reached"
 		}
-		if until, why := allowance.Wait(v.entire, h.Name, v.now); why != "" && !out.Ordering && until.After(out.NextAttempt) {
+		if until, why := plan.AllowanceWait(v.entire, h.Name, v.now); why != "" && !out.Ordering && until.After(out.NextAttempt) {
 			out.NextAttempt = until
 			out.Waits = why
 		}

@@ -12,10 +12,10 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/dbversion"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // maxBody is the maximum body size of a modifying call.

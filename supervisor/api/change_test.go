@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
 )
 
 const scaleBackend = "/v1/services/backend/scale"

@@ -18,10 +18,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/textfile"
-	"github.com/supervisord/supervisord/supervisor/api/series"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/observe/series"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Target specifies how to reach a daemon.
@@ -70,7 +70,7 @@ const (
 // client's idle connections.
 func NewClient(t Target) (*Client, error) {
 	// A shell copies the byte order mark of a token file, which the daemon ignores, as it does a final line break.
-	c := &Client{token: strings.TrimSpace(textfile.Decode(t.Token)), where: t.URL}
+	c := &Client{token: strings.TrimSpace(text.Decode(t.Token)), where: t.URL}
 	if strings.ContainsAny(c.token, "\r\n") {
 		return nil, errors.New("the API token has several lines: expected only the token")
 	}
@@ -101,7 +101,7 @@ func NewClient(t Target) (*Client, error) {
 // tlsConfigForCA returns a TLS configuration that trusts only the CA in the given
 // file.
 func tlsConfigForCA(ca string) (*tls.Config, error) {
-	text, err := textfile.Read(ca)
+	text, err := text.ReadFile(ca)
 	if err != nil {
 		return nil, fmt.Errorf("CA certificate (--ca): %w", err)
 	}

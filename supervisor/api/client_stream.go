@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // ErrStreamEnded means that the daemon closed the stream, usually because it is

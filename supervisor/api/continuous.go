@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // ContinuousBackup is the status of a service's continuous backup.

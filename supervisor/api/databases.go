@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/observe/health"
 )
 
 // Databases is the response to GET /v1/databases.
@@ -31,7 +31,7 @@ func (s *server) databasesHandler() func(*http.Request) (any, error) {
 
 // databases returns the monitored databases that still exist.
 func (v view) databases() []Database {
-	all := symptoms.Databases(v.entire, v.local.Databases)
+	all := health.DatabaseSymptoms(v.entire, v.local.Databases)
 	all = slices.DeleteFunc(all, func(d Database) bool { return !v.shows(d.Name) })
 	for k, d := range all {
 		all[k] = v.withPermittedStatements(d)

@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/suggest"
-	"github.com/supervisord/supervisord/supervisor/internal/diff"
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/wording"
+	"github.com/supervisord/supervisord/internal/base/suggest"
+	"github.com/supervisord/supervisord/internal/decide/diff"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/wording"
 )
 
 // maxDeploy limits the size of a deploy request. It admits the largest compose

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/supervisord/supervisord/supervisor/internal/diff"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/dbversion"
+	"github.com/supervisord/supervisord/internal/decide/diff"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 type (

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/domains"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/domains"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Domains is the status of x-ingress.domains.

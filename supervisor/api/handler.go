@@ -8,9 +8,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/api/signin"
-	"github.com/supervisord/supervisord/supervisor/internal/audit"
-	"github.com/supervisord/supervisord/supervisor/internal/redact"
+	"github.com/supervisord/supervisord/internal/server/auth"
+	"github.com/supervisord/supervisord/internal/state/redact"
 )
 
 // Options configures a handler. Log is required.
@@ -24,7 +23,7 @@ type Options struct {
 	// socket, instead of the name that the request claims. It requires Serve.
 	IdentifyUsers bool
 	// Audit records the requests for changes. It may be nil.
-	Audit *audit.Trail
+	Audit *auth.Trail
 	// Trusted is set for the unix socket, where the file mode controls access.
 	Trusted bool
 	// Hosts lists the lowercase hostnames that requests may be addressed to, in
@@ -32,7 +31,7 @@ type Options struct {
 	Hosts []string
 	// SignIns tracks the signed-in browsers and is shared by all of a daemon's
 	// handlers. If it is nil, no browser is signed in.
-	SignIns *signin.Desk
+	SignIns *auth.SignInDesk
 	// Page is the URL of the web UI, for use in links. It is empty if there is
 	// no web UI.
 	Page string
@@ -85,7 +84,7 @@ func Handler(b Backend, o Options) (http.Handler, error) {
 		o.Now = time.Now
 	}
 	if o.SignIns == nil {
-		o.SignIns = &signin.Desk{}
+		o.SignIns = &auth.SignInDesk{}
 	}
 	s := &server{Options: o, backend: b, open: quota{most: math.MaxInt, mostEach: maxStreams}}
 	s.backend.InstanceBackend = redactedLogs{b.InstanceBackend, s.secrets}

@@ -16,8 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

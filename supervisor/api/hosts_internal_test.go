@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestVoterThatTheQuorumNeedsCannotBeRemoved(t *testing.T) {

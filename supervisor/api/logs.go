@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // logs serves GET /v1/logs/{service}. It writes the log lines of all instances of a

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/logfilter"
+	"github.com/supervisord/supervisord/internal/base/logfilter"
 )
 
 // logRequest holds the parameters of GET /v1/logs.

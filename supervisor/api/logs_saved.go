@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Unless a request has a start time, a service's log includes the instances that were removed

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/replica/replicatest"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/replica/replicatest"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestSavedLogsIncludeDeletedPoolHosts(t *testing.T) {

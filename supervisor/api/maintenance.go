@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/maintenance"
-	"github.com/supervisord/supervisord/supervisor/internal/maintenance/absence"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/maintenance"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Maintenance is the current or last round of updates and reboots.
@@ -225,7 +225,7 @@ func (v view) maintenancePhase(h state.Host) string {
 	if m := v.entire.Maintenance; m.Host() == h.Name && m.Phase != "" {
 		return string(m.Phase)
 	}
-	if h.Reboot.InProgress() && absence.MayBeDown(v.entire, h, v.now) {
+	if h.Reboot.InProgress() && plan.MayBeDown(v.entire, h, v.now) {
 		return string(state.MaintenanceRebooting)
 	}
 	return ""

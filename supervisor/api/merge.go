@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/logfilter"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/logfilter"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // logLine is a log line with its timestamp.

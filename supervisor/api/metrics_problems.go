@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/internal/decide/problems"
 )
 
 // problems emits the problems of side projects as a separate metric, so that they trigger no

@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/suggest"
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/suggest"
+	"github.com/supervisord/supervisord/internal/decide/rehearsal"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 type (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestRehearseRoleGetsTheReportButNoOutput(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/internal/stateformat"
-	"github.com/supervisord/supervisord/supervisor/session"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/session"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // serveOnce serves a session whose order is a one-off container.

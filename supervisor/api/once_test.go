@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/session"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/session"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestHostForOnce(t *testing.T) {

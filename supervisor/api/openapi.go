@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/api/internal/openapi"
+	"github.com/supervisord/supervisord/internal/server/openapi"
 )
 
 const (

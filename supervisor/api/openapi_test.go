@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/openapitest"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/openapitest"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // documented returns the routes of the served OpenAPI document, which must be valid.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Pool is the status of the host pool.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // poolSentence explains the number of machines in the host pool.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // ProjectBackend deploys side projects.

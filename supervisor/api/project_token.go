@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/internal/postgres/rehearsal"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/rehearsal"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // limited reports whether the caller depends on a project token.

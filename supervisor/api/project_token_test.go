@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/openapitest"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/openapitest"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func (d daemon) projectToken(role state.APIRole, projects string) string {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // view returns the data of the projects that a request concerns.

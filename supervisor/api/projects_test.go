@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // withProjects returns exampleCluster with the preview pr-1 and the project vault, whose web is down.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/wording"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/wording"
 )
 
 func (s *server) liveness(w http.ResponseWriter, r *http.Request) {

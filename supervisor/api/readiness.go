@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Shortfall is the reason why a service does not do what its definition asks for.

@@ -3,9 +3,9 @@ package api
 import (
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // PhaseLost is the phase that the API reports for an active instance on a lost

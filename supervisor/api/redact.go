@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/supervisord/supervisord/supervisor/internal/redact"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/redact"
 )
 
 // secrets returns the secrets to remove from a caller's responses. A project token gets only its

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/quote"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // The state may hold text that an earlier version recorded without redacting it.
@@ -16,7 +16,7 @@ func TestResponsesAreRedacted(t *testing.T) {
 	c, _ := d.Current()
 	_, first, _ := c.Instances.First()
 	d.Must(
-		state.Fail{ID: first.ID, Reason: "GET /health: 503: " + quote.Output("stack trace with "+apitest.Secret)},
+		state.Fail{ID: first.ID, Reason: "GET /health: 503: " + text.Quote("stack trace with "+apitest.Secret)},
 		state.ReportSpecError{Host: "alpha", Problem: `url "http://u:other-password@host" is invalid`},
 	)
 	d.Say(first.ID, "2026-03-01T12:00:59Z key is "+apitest.Secret)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // ReleaseProgress is the status of one service in an open release.

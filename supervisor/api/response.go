@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/suggest"
-	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/internal/base/suggest"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 )
 
 // Errors that the client returns; see package exchange.

@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/internal/diff"
-	"github.com/supervisord/supervisord/supervisor/internal/storage/dbversion"
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/dbversion"
+	"github.com/supervisord/supervisord/internal/decide/diff"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Rollback is the body of POST /v1/rollback.

@@ -3,11 +3,10 @@ package api
 import (
 	"net/http"
 
-	"github.com/supervisord/supervisord/supervisor/api/page"
-	"github.com/supervisord/supervisord/supervisor/api/runbook"
-	"github.com/supervisord/supervisord/supervisor/api/series"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/observe/series"
+	"github.com/supervisord/supervisord/internal/server/ui"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func (s *server) healthRoutes() []route {
@@ -342,9 +341,9 @@ func (s *server) adoptionRoutes() []route {
 }
 
 func (s *server) pageRoutes() []route {
-	files := page.Handler().ServeHTTP
+	files := ui.Handler().ServeHTTP
 	runbooks := http.NewServeMux()
-	runbook.Register(runbooks)
+	ui.RegisterRunbooks(runbooks)
 	return []route{
 		{pattern: "GET /{$}", needs: needsNothing, scope: scopeCluster,
 			summary: "Open the web UI", produces: mediaHTML, serve: files},

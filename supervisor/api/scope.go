@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // routeScope is the relation of a route to projects.

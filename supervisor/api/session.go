@@ -6,8 +6,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/supervisord/supervisord/supervisor/session"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/session"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // serveSession serves POST /v1/session, which runs a command in an instance or

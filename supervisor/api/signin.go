@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/api/signin"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/server/auth"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // SignInCode is the response to POST /v1/sign-in/code. A browser can use the
@@ -52,7 +52,7 @@ func (s *server) code(r *http.Request) (any, error) {
 	}
 	c := callerOf(r)
 	cluster, _ := s.backend.Current()
-	grant := signin.Grant{Role: string(c.role), TokenHash: c.tokenHash, NotAfter: c.expires, SignOuts: cluster.Access.SignOuts}
+	grant := auth.Grant{Role: string(c.role), TokenHash: c.tokenHash, NotAfter: c.expires, SignOuts: cluster.Access.SignOuts}
 	if c.name != "" {
 		grant.Name = c.name + viaBrowser
 	}

@@ -6,15 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/server/auth"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/api/signin"
 )
 
 // A browser can make changes with the key from its sign-in link, and is
 // read-only without the key.
 func TestSignInKeyAllowsBrowserChanges(t *testing.T) {
-	var desk signin.Desk
+	var desk auth.SignInDesk
 	b := apitest.Example()
 	socket := handler(b, func(o *api.Options) { o.SignIns, o.Page = &desk, "http://127.0.0.1:9370/" })
 	public := handler(b, func(o *api.Options) { o.SignIns, o.Trusted = &desk, false })

@@ -8,10 +8,10 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/busy"
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Standby is the status of a service that sets x-database.standby.
@@ -109,7 +109,7 @@ func (s *server) beginSwitch(r *http.Request, name string, body SwitchOrder) err
 	planned := primaryRuns && (primary.Unhealthy == "" || !body.Force) && !body.Cancel
 	b, blocked := v.entire.BlockerOf(v.Time, state.Operation{Kind: state.OperationSwitch, Service: name})
 	if planned && blocked && v.Spec.Services[name].HasStandby() {
-		return busy.Error(b)
+		return exchange.Busy(b)
 	}
 	return s.propose(r, state.SwitchPrimary{Service: name, By: cmp.Or(body.By, "an operator"), Force: body.Force, Cancel: body.Cancel})
 }

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 )
 
 // withPermittedStatements returns a sample without the statements and table names that the caller may not read.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // MissingCertificate is a hostname with TLS that browsers reject, because it has no valid certificate.

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/served"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // ServiceState is the overall state of a service.
@@ -104,7 +104,7 @@ func (v view) countsTraffic() bool {
 func (v view) summarize(out *Service, s state.Service) {
 	out.Serving = v.Working(s.Name)
 	if in := s.Ingress; in != nil {
-		r := served.RatesOf(v.Cluster, v.local.Samples, s.Name)
+		r := traffic.RatesOf(v.Cluster, v.local.Samples, s.Name)
 		out.Hostnames = in.Hosts
 		out.TLS = in.TLS == lbconfig.TLSAuto || in.TLS == lbconfig.TLSManual
 		out.MissingCertificates = v.missingCertificates(s)
@@ -167,7 +167,7 @@ func (v view) serviceState(s Service, troubled bool) ServiceState {
 		return ServiceStarting
 	case s.Serving == 0:
 		_, raised := v.Alerts.Get(state.Alert{Key: string(problems.ServiceDown), Subject: "service " + s.Name}.ID())
-		if s.Failures == nil && !raised && served.FirstStart(v.Cluster, s.Name) {
+		if s.Failures == nil && !raised && traffic.FirstStart(v.Cluster, s.Name) {
 			return ServiceStarting
 		}
 		return ServiceDown

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // streamWriteTimeout is the timeout for each write to a stream. A slower caller is

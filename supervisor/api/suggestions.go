@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/suggest"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/suggest"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // about renders the commands in a sentence about a service.

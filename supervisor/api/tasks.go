@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // TaskAnswer is the response to GET /v1/tasks/{id} and to the calls that start

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/ingress/ranking"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 const (
@@ -53,8 +53,8 @@ func (c *Client) Top(ctx context.Context, service, by string) (Top, error) {
 
 func (s *server) top(r *http.Request) (any, error) {
 	name := r.PathValue("name")
-	by := cmp.Or(r.URL.Query().Get("by"), ranking.ByRoute)
-	if err := ranking.Check(by); err != nil {
+	by := cmp.Or(r.URL.Query().Get("by"), traffic.ByRoute)
+	if err := traffic.CheckRanking(by); err != nil {
 		return nil, invalid("by %v", err)
 	}
 	c, _ := s.backend.Current()
@@ -66,7 +66,7 @@ func (s *server) top(r *http.Request) (any, error) {
 		return nil, noIngress(name)
 	}
 	since := s.Now().Add(-topPeriod)
-	all, missing := s.tallyHosts(r.Context(), c, LogQuery{Nginx: ranking.LogPrefix + by, Service: name, Since: since})
+	all, missing := s.tallyHosts(r.Context(), c, LogQuery{Nginx: traffic.LogPrefix + by, Service: name, Since: since})
 	top := Top{
 		Service: name, By: by, Since: since, Requests: all.Total.Requests, Seconds: all.Total.Seconds,
 		Rows: []TopRow{}, Truncated: all.Truncated, Missing: missing,
@@ -82,7 +82,7 @@ func noIngress(service string) error {
 }
 
 // tallyHosts queries all hosts concurrently. missing is as in Top.
-func (s *server) tallyHosts(ctx context.Context, c state.Cluster, q LogQuery) (all ranking.Tally, missing map[string]string) {
+func (s *server) tallyHosts(ctx context.Context, c state.Cluster, q LogQuery) (all traffic.Ranking, missing map[string]string) {
 	ctx, cancel := context.WithTimeout(ctx, topTimeout)
 	defer cancel()
 	missing = map[string]string{}
@@ -104,14 +104,14 @@ func (s *server) tallyHosts(ctx context.Context, c state.Cluster, q LogQuery) (a
 	return all, missing
 }
 
-func (s *server) tallyHost(ctx context.Context, h state.Host, q LogQuery) (ranking.Tally, error) {
+func (s *server) tallyHost(ctx context.Context, h state.Host, q LogQuery) (traffic.Ranking, error) {
 	if h.IsLost() {
-		return ranking.Tally{}, errors.New("the host is lost")
+		return traffic.Ranking{}, errors.New("the host is lost")
 	}
 	q.Host = h.Name
 	var out bytes.Buffer
 	if err := s.backend.Logs(ctx, q, &out, io.Discard); err != nil {
-		return ranking.Tally{}, err
+		return traffic.Ranking{}, err
 	}
-	return ranking.Decode(&out)
+	return traffic.DecodeRanking(&out)
 }

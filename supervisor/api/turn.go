@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/internal/busy"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 const (
@@ -62,7 +62,7 @@ func inTurn(r *http.Request, isDuplicate func() bool, start func() error) error 
 	deadline := time.Now().Add(turnLimitOf(r))
 	for {
 		err := start()
-		if !busy.Is(err) || isDuplicate() || !time.Now().Before(deadline) {
+		if !exchange.IsBusy(err) || isDuplicate() || !time.Now().Before(deadline) {
 			return err
 		}
 		select {

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Times are RFC 3339 in UTC, ratios are fractions (0.7 is 70%), sizes are in

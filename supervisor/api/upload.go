@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/imagestream"
+	"github.com/supervisord/supervisord/internal/base/imagestream"
 )
 
 // UploadBackend receives images from clients.

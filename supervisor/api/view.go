@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/internal/suggest"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/internal/symptoms"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/wording"
+	"github.com/supervisord/supervisord/internal/base/suggest"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/observe/health"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/wording"
 )
 
 // view is a snapshot of the data from which responses are built.
@@ -375,7 +375,7 @@ func Symptoms(b Backend, now time.Time) problems.View { return newView(b, now).s
 
 func (v view) symptoms() problems.View {
 	l := v.local
-	return symptoms.Input{
+	return health.Symptoms{
 		Host: l.Host, Connected: l.Connected, Facts: FactsOf(l, v.reports), Receivers: l.Receivers,
 		Round: exchange.Round{
 			Facts: l.Facts, Pending: l.Pending, Decisions: l.Decisions, Samples: l.Samples,
@@ -386,13 +386,13 @@ func (v view) symptoms() problems.View {
 
 // FactsOf returns a host's health, derived from its reports, links and resource usage.
 func FactsOf(l Local, reports []HealthReport) problems.Facts {
-	h := symptoms.Host{Reports: reports, Names: l.Names, Metrics: l.Metrics, Machine: l.Machine, Stalled: l.Stalled}
+	h := health.HostSymptoms{Reports: reports, Names: l.Names, Metrics: l.Metrics, Machine: l.Machine, Stalled: l.Stalled}
 	own := l.Facts[l.Host]
 	h.CannotHold = own.CannotHold
 	h.Disk = own.Disk
 	h.System = own.System
 	for _, link := range l.Links {
-		h.Links = append(h.Links, symptoms.Link{Service: link.Service, Problem: link.Problem})
+		h.Links = append(h.Links, health.LinkSymptoms{Service: link.Service, Problem: link.Problem})
 	}
 	return h.Facts()
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Volumes is the response to GET /v1/volumes and POST /v1/volumes/forget.

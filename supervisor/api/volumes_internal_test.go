@@ -3,7 +3,7 @@ package api
 import (
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestDataOfAFormerPrimaryIsNotUnused(t *testing.T) {

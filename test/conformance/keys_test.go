@@ -15,13 +15,13 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/supervisord/supervisord/internal/composebuild"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/agent"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/build"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/host/agent"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/build"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/project/composebuild"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // Outcomes of a key. testdata/keys.yml explains them.
@@ -239,7 +239,7 @@ func requestsFor(t *testing.T, spec state.Spec, builds []compose.Build) string {
 		// BuildKit requests secrets only when a step needs them.
 		fmt.Fprintf(&log, "offered secrets: %v\n", options.Secrets)
 	}
-	e, err := engine.Dial(t.Context(), engine.Options{Host: host, Cluster: mockCluster, Log: slog.New(slog.DiscardHandler)})
+	e, err := docker.Dial(t.Context(), docker.Options{Host: host, Cluster: mockCluster, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +252,7 @@ func requestsFor(t *testing.T, spec state.Spec, builds []compose.Build) string {
 			t.Fatal(err)
 		}
 		for _, h := range slices.Concat(spec.Services[name].Container.PostStart, spec.Services[name].Container.PreStop) {
-			if _, err := (engine.Hooks{Engine: e}).Run(t.Context(), "1", h, io.Discard); err != nil {
+			if _, err := (docker.Hooks{Engine: e}).Run(t.Context(), "1", h, io.Discard); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // built holds what all scenarios share.

@@ -16,10 +16,10 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // project is one run of a scenario under one tool.
@@ -79,7 +79,7 @@ func play(t *testing.T, scenario string, newTool func() tool, check func(step st
 }
 
 func newProject(t *testing.T, archive *txtar.Archive, newTool func() tool) *project {
-	docker, err := engine.NewClient("")
+	docker, err := docker.NewClient("")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // tool is docker compose or supervisord, with a directory for one project.
@@ -123,7 +123,7 @@ func supervisord(t *testing.T) tool {
 		}
 		return text, err
 	}
-	return tool{dir: r.Dir, serviceLabel: engine.LabelService, run: run, notApplied: notApplied}
+	return tool{dir: r.Dir, serviceLabel: docker.LabelService, run: run, notApplied: notApplied}
 }
 
 // startDaemon starts the daemon with a copy of a file, as the first up on a host does.

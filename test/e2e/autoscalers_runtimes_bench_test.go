@@ -15,9 +15,9 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale/autoscaletest"
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 var benchKeys = flag.String("autoscalers.keys", "", "more keys of x-autoscale for the runtimes, such as 'spares: 2'")

@@ -16,7 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/sink"
-	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/demo/rig"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 

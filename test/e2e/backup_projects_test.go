@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // Production's file runs as staging, with the same bucket, and as a preview with another password.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/wait"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // quantiles reports the median and the 90th percentile in milliseconds.

@@ -13,9 +13,9 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/go-connections/nat"
 
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/wait"
-	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/internal/host/docker"
 )
 
 // byHand measures the time from creation to first response of an additional
@@ -41,7 +41,7 @@ func byHand(b *testing.B, after time.Duration) time.Duration {
 // responds.
 func (s *site) another(b *testing.B, like string) time.Duration {
 	b.Helper()
-	api, err := engine.NewClient("")
+	api, err := docker.NewClient("")
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 const four = `    deploy: {replicas: 4, resources: {limits: {cpus: "0.2", memory: 64M}}, update_config: {monitor: 1s, parallelism: 2}}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/specsync"
+	"github.com/supervisord/supervisord/internal/project/specsync"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // newCheckout returns a client with the given files, and a daemon that has yet to start. PROJECT and

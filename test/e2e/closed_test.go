@@ -10,7 +10,7 @@ import (
 
 	"github.com/docker/docker/api/types/versions"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // login returns a line of an htpasswd file for a user whose password is its name.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // BenchmarkRollingUpdate replaces six instances of one image one after the

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/demo/rig"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // The demo's verdict depends on the machine's speed, so the test interrupts the demo once

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 const scaled = `    deploy: {replicas: 1, resources: {limits: {cpus: "0.25", memory: 128M}}}

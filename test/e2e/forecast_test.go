@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/observe/history"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/exchange"
-	"github.com/supervisord/supervisord/supervisor/history"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // writeHistory writes the history that the daemon would have recorded for a service

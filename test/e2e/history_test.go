@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/observe/series"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/series"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Samples and decisions recorded under real load survive a kill of the daemon,

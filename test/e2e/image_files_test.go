@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/browsertest"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/browsertest"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // bundle writes one build of testdata/spa to dist/assets, and returns its page.

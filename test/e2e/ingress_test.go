@@ -13,10 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/ingress/certs/certstest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/certs/certstest"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // manyParts is a realistic site: several services with different settings on

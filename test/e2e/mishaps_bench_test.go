@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/test/internal/arrivals"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/helper/relay"
 	"github.com/supervisord/supervisord/raftstore/pki"
-	"github.com/supervisord/supervisord/supervisor/relay"
 )
 
 // BenchmarkServiceName compares three ways from one container to another on the same host:

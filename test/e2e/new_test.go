@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // A project with its own nginx runs as new --from writes it. A file of the

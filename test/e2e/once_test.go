@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // onceCommand returns a run-once of a shell script. The last of args is the service.

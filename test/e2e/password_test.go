@@ -12,8 +12,8 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // buildAppWithPsql returns an image with the test application and PostgreSQL's client.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // Move a tag while a service runs, and remove the image of a rollback target.

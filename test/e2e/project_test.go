@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/specsync"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/project/specsync"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // projectMarker is part of every secret value in TestProjectTravelsWithRevision.

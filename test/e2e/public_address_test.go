@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 func TestPublicAddressFollowsTheHostsLabel(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/cluster/replica"
+	"github.com/supervisord/supervisord/internal/cluster/seal"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/raftstore"
-	"github.com/supervisord/supervisord/supervisor/replica"
-	"github.com/supervisord/supervisord/supervisor/seal"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // Deploys fill a segment of the Raft log while the disk has no space for the next one.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // Only host a has the backup, and host b serves the requests.

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/openapitest"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/openapitest"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // Every secret starts with marker, so that a truncated one is found too. Containers print

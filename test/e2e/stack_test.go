@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/engine/registrytest"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/host/docker/registrytest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // hostTools mounts the host's programs into a container whose image has none.

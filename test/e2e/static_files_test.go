@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // filesImage returns an image that serves /srv/public, and has the given files in /srv. A text that starts

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // fails runs a command in the project directory, which must exit with code 1.

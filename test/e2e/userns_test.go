@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // remappedEngine runs its arguments beside a Docker engine with userns-remap. The engine's socket,

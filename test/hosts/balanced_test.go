@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // balancedStack has a client on the first host, and a backend with the given placement.

@@ -29,8 +29,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/supervisord/supervisord/internal/ingress/certs/certstest"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/certs/certstest"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 

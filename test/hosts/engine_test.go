@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
+	"github.com/supervisord/supervisord/internal/host/docker/enginetest"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // TestEngine runs the tests of the packages that use Docker on a test host, and
@@ -19,7 +19,7 @@ func TestEngine(t *testing.T) {
 	testenv.Full(t)
 	s := boot(t, 1)
 	h := s.Hosts[0]
-	server := s.build(module+"supervisor/engine/enginetest/server", "server", "")
+	server := s.build(module+"internal/host/docker/enginetest/server", "server", "")
 	s.must(h.Copy(t.Context(), server, "/root/server", "755"))
 	// Limit the logs, because the first container may otherwise be created
 	// twice.
@@ -27,11 +27,11 @@ func TestEngine(t *testing.T) {
 	s.exec(h, "systemctl", "restart", "docker")
 	// Some tests read the valid compose files of another package.
 	good := filepath.Join(s.dir, "good.tar")
-	s.command("tar", "-C", "../..", "-cf", good, "supervisor/compose/testdata")
+	s.command("tar", "-C", "../..", "-cf", good, "internal/project/compose/testdata")
 	s.must(h.Copy(t.Context(), good, "/root/good.tar", "644"))
 	s.exec(h, "sh", "-ec", "tar -C /root -xf /root/good.tar")
-	s.testPackage("supervisor/engine", enginetest.Server+"=/root/server")
-	s.testPackage("supervisor/engine/build", enginetest.Server+"=/root/server")
+	s.testPackage("internal/host/docker", enginetest.Server+"=/root/server")
+	s.testPackage("internal/host/docker/build", enginetest.Server+"=/root/server")
 }
 
 // TestNginx runs the tests that start nginx on a test host, and thus against the nginx version of its

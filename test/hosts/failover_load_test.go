@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 

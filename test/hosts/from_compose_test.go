@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 	"github.com/supervisord/supervisord/test/internal/stacks"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/hetznertest"
+	"github.com/supervisord/supervisord/internal/testkit/hetznertest"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 

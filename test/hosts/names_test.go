@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 

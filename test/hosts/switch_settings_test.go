@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // TestSwitchCarriesSettings checks what a switch retains, and that only an operator makes a switch that loses data.

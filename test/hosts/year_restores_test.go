@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/problems"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 

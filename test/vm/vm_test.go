@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 	"github.com/supervisord/supervisord/test/internal/vm"
 )

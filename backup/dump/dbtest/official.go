@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // All images but PostgresOnlyImage share one layer that is built from this machine's packages, and one

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 func TestDynamicallyLinkedProgramRunsInContainer(t *testing.T) {

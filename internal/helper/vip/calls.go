@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
-	"github.com/supervisord/supervisord/internal/helper/listener"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/helper/socket"
 )
 
 // Calls selects a TCP port whose connections go to the host's nginx, which balances their requests.
@@ -96,7 +96,7 @@ func (k *carrier) configure(ctx context.Context, c Config, addresses []netip.Pre
 // accept returns once the listener is closed.
 func (k *carrier) accept(ctx context.Context, on net.Listener) {
 	for {
-		c, err := listener.Accept(ctx, on, k.log)
+		c, err := socket.Accept(ctx, on, k.log)
 		if err != nil {
 			return
 		}

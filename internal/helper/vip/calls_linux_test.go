@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // callRig is a carrier with its connector. Its nginx is on the loopback network.

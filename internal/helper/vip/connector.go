@@ -11,8 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/helper/handover"
-	"github.com/supervisord/supervisord/internal/helper/listener"
+	"github.com/supervisord/supervisord/internal/helper/socket"
 )
 
 // nginx accepts calls only on the host's loopback interface, so that it opens no port and needs no rule in the host's
@@ -38,7 +37,7 @@ func Connect(ctx context.Context, dir string, nginx netip.AddrPort, log *slog.Lo
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	for {
-		c, err := listener.Accept(ctx, on, log)
+		c, err := socket.Accept(ctx, on, log)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -65,7 +64,7 @@ func connectOnRequest(ctx context.Context, c *net.UnixConn, dialer *net.Dialer, 
 	if err != nil {
 		return err
 	}
-	return handover.Send(c, opened.(*net.TCPConn))
+	return socket.Send(c, opened.(*net.TCPConn))
 }
 
 // CheckConnector returns an error unless the connector that uses dir is running.
@@ -94,7 +93,7 @@ func dialNginx(ctx context.Context, dir string) (*net.TCPConn, error) {
 	}
 	defer c.Close()
 	_, err = c.Write([]byte{0})
-	opened, missing := handover.Receive(c, connectTimeout)
+	opened, missing := socket.Receive(c, connectTimeout)
 	if missing != nil {
 		return nil, fmt.Errorf("connect to nginx: %w", errors.Join(err, missing))
 	}

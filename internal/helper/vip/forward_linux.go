@@ -8,7 +8,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"github.com/supervisord/supervisord/internal/helper/origin"
+	"github.com/supervisord/supervisord/internal/helper/socket"
 )
 
 // Forward makes the kernel send new TCP connections to some ports of the caller's network
@@ -78,10 +78,10 @@ func DropForwarded() (legs []Leg, err error) {
 }
 
 // Hops returns the open connections that the kernel forwards.
-func Hops() (all []origin.Hop, err error) {
+func Hops() (all []socket.Hop, err error) {
 	err = eachFlow(func(f flow) {
 		if f.translated && f.open {
-			all = append(all, origin.Hop{In: origin.Conn{f.client.Peer, f.client.Local}, Out: origin.Conn{f.target.Local, f.target.Peer}})
+			all = append(all, socket.Hop{In: socket.Conn{f.client.Peer, f.client.Local}, Out: socket.Conn{f.target.Local, f.target.Peer}})
 		}
 	})
 	return all, err

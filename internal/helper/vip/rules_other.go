@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/supervisord/supervisord/internal/helper/origin"
+	"github.com/supervisord/supervisord/internal/helper/socket"
 )
 
 func install([]netip.Prefix, Config) error { return errors.ErrUnsupported }
@@ -29,4 +29,4 @@ func CountForwarded() (int, error) { return 0, errors.ErrUnsupported }
 func DropForwarded() ([]Leg, error) { return nil, errors.ErrUnsupported }
 
 // Hops requires Linux.
-func Hops() ([]origin.Hop, error) { return nil, errors.ErrUnsupported }
+func Hops() ([]socket.Hop, error) { return nil, errors.ErrUnsupported }

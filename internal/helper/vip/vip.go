@@ -27,8 +27,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/helper/listener"
-	"github.com/supervisord/supervisord/internal/helper/origin"
+	"github.com/supervisord/supervisord/internal/helper/socket"
 )
 
 // Version is incremented by changes that are incompatible with running load balancers,
@@ -114,12 +113,12 @@ func Serve(ctx context.Context, dir string) error {
 	defer cancel()
 	tracing.Go(func() {
 		// The load balancer works without this socket.
-		if err := origin.Serve(whileServing, dir, slog.Default(), Hops); err != nil {
+		if err := socket.ServeOrigins(whileServing, dir, slog.Default(), Hops); err != nil {
 			slog.ErrorContext(ctx, "connections cannot be traced", "err", err)
 		}
 	})
 	for {
-		conn, err := listener.Accept(ctx, on, slog.Default())
+		conn, err := socket.Accept(ctx, on, slog.Default())
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 )
 
 const (

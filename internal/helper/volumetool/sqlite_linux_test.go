@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // TestCapturesOfSQLiteUnderWritesAreIntact stops a writer at arbitrary points of its transactions

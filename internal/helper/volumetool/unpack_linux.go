@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/supervisord/supervisord/internal/xattr"
+	"github.com/supervisord/supervisord/internal/base/xattr"
 )
 
 // restore extracts the input into empty trees, reads them back and compares their checksums.

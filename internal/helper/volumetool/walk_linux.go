@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/supervisord/supervisord/internal/xattr"
+	"github.com/supervisord/supervisord/internal/base/xattr"
 )
 
 // entry describes a file of any type. Its fields are exported for gob.

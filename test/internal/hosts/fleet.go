@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
 )
 
 // label marks our resources. Its value is the fleet number.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 

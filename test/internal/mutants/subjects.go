@@ -10,70 +10,70 @@ type subject struct {
 }
 
 const (
-	failoverPackage = "supervisor/internal/postgres/failover"
-	pitrPackage     = "supervisor/internal/postgres/pitr"
+	failoverPackage = "internal/data/failover"
+	pitrPackage     = "internal/data/pitr"
 )
 
 // subjects returns the files from which mutants are generated.
 func subjects() []subject {
 	return []subject{
 		{"failover", []string{
-			"supervisor/state/pair.go",
-			"supervisor/state/pair_cancel.go",
-			"supervisor/state/pair_commands.go",
-			"supervisor/plan/standby.go",
+			"internal/state/pair.go",
+			"internal/state/pair_cancel.go",
+			"internal/state/pair_commands.go",
+			"internal/decide/plan/standby.go",
 			failoverPackage + "/failover.go",
 			failoverPackage + "/limits.go",
 			failoverPackage + "/primary.go",
 			failoverPackage + "/retention.go",
 			failoverPackage + "/standby.go",
-			"supervisor/internal/postgres/standby/leases.go",
+			"internal/data/standby/leases.go",
 		}},
 		{"maintenance", []string{
-			"supervisor/state/maintenance.go",
-			"supervisor/state/reboot.go",
-			"supervisor/internal/maintenance/decide.go",
-			"supervisor/internal/maintenance/drain.go",
-			"supervisor/internal/maintenance/host.go",
-			"supervisor/internal/maintenance/leader.go",
-			"supervisor/internal/maintenance/absence/absence.go",
+			"internal/state/maintenance.go",
+			"internal/state/reboot.go",
+			"internal/cluster/maintenance/decide.go",
+			"internal/cluster/maintenance/drain.go",
+			"internal/cluster/maintenance/host.go",
+			"internal/cluster/maintenance/leader.go",
+			"internal/decide/plan/absence.go",
 		}},
 		{"rollback", []string{
-			"supervisor/state/release.go",
-			"supervisor/state/release_restore.go",
-			"supervisor/plan/rollback.go",
-			"supervisor/plan/rollback_data.go",
-			"supervisor/plan/rollback_restore.go",
+			"internal/state/release.go",
+			"internal/state/release_restore.go",
+			"internal/decide/plan/rollback.go",
+			"internal/decide/plan/rollback_data.go",
+			"internal/decide/plan/rollback_restore.go",
 		}},
 		{"deletion", []string{
 			"backup/retention.go",
 			"backup/sweep.go",
-			"supervisor/state/backup_drop.go",
-			"supervisor/state/deletion.go",
-			"supervisor/state/deletion_backups.go",
-			"supervisor/state/deletion_wait.go",
-			"supervisor/state/machine_commands.go",
-			"supervisor/state/project_removal.go",
-			"supervisor/state/volume.go sameSource Cluster.InUse ForgetStorage.apply change.releaseHome",
-			"supervisor/state/volume_anonymous.go Service.keepsAnonymous Cluster.KeepsVolume",
-			"supervisor/engine/volumes.go Data.RemoveVolume Data.RemoveTemporary",
-			"supervisor/plan/expiry.go",
-			"supervisor/images/gc.go",
-			"supervisor/images/unused.go",
-			"supervisor/internal/containers/removal/removal.go",
-			"supervisor/internal/pool/phases.go",
-			"supervisor/internal/pool/term.go call.succeeded call.due term.start term.step term.listedSince term.startList",
+			"internal/state/backup_drop.go",
+			"internal/state/deletion.go",
+			"internal/state/deletion_backups.go",
+			"internal/state/deletion_wait.go",
+			"internal/state/machine_commands.go",
+			"internal/state/project_removal.go",
+			"internal/state/volume.go sameSource Cluster.InUse ForgetStorage.apply change.releaseHome",
+			"internal/state/volume_anonymous.go Service.keepsAnonymous Cluster.KeepsVolume",
+			"internal/host/docker/volumes.go Data.RemoveVolume Data.RemoveTemporary",
+			"internal/decide/plan/expiry.go",
+			"internal/host/images/gc.go",
+			"internal/host/images/unused.go",
+			"internal/host/upkeep/removal.go",
+			"internal/cluster/pool/phases.go",
+			"internal/cluster/pool/term.go call.succeeded call.due term.start term.step term.listedSince term.startList",
 			pitrPackage + "/base.go Prunable Archiver.prune Archiver.removeFiles removeFrom",
 			pitrPackage + "/decide.go configured walFloor settled",
-			"supervisor/tasks/backup.go Runner.prune",
-			"supervisor/tasks/restic.go resticFormat.prune",
-			"supervisor/tasks/restic_repository.go repository.forget",
-			"supervisor/tasks/swap_discard.go",
+			"internal/data/tasks/backup.go Runner.prune",
+			"internal/data/tasks/restic.go resticFormat.prune",
+			"internal/data/tasks/restic_repository.go repository.forget",
+			"internal/data/tasks/swap_discard.go",
 		}},
 		{"reuse", []string{
-			"supervisor/state/silence.go",
-			"supervisor/plan/parking.go round.mayPark round.unpark keptParked round.uselessParked parkedOn",
-			"supervisor/agent/reuse.go",
+			"internal/state/silence.go",
+			"internal/decide/plan/parking.go round.mayPark round.unpark keptParked round.uselessParked parkedOn",
+			"internal/host/agent/reuse.go",
 		}},
 	}
 }
@@ -81,13 +81,13 @@ func subjects() []subject {
 // testers returns the packages whose quick tests run against the mutants of a file.
 func testers(file string) []string {
 	switch own := path.Dir(file); own {
-	case "supervisor/state":
+	case "internal/state":
 		return []string{
-			own, "supervisor/plan", failoverPackage, "supervisor/internal/maintenance",
-			"supervisor/internal/pool", "supervisor/internal/containers/removal",
+			own, "internal/decide/plan", failoverPackage, "internal/cluster/maintenance",
+			"internal/cluster/pool", "internal/host/upkeep",
 		}
-	case "supervisor/internal/maintenance/absence":
-		return []string{"supervisor/internal/maintenance", "supervisor/plan"}
+	case "internal/decide/plan":
+		return []string{"internal/cluster/maintenance", "internal/decide/plan"}
 	default:
 		return []string{own}
 	}

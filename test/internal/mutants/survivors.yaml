@@ -3,7 +3,7 @@
 # number if the text is repeated in the function. If a mutant may do harm, write a test. Until
 # then, start its reason with UNTESTED, so that it is counted separately.
 
-supervisor/state/pair.go:
+internal/state/pair.go:
   'Pair.CanFailOver: exists':
     A missing instance has no phase.
   'change.followHome: hasOld':
@@ -17,13 +17,13 @@ supervisor/state/pair.go:
   'Cluster.standbyObstacle: !known':
     Without a standby, no later case returns an obstacle.
 
-supervisor/state/pair_commands.go:
+internal/state/pair_commands.go:
   'PlaceStandby.apply: ok':
     A missing fallback has no hash, and the planner always names one.
   'PlaceStandby.apply: !defined':
     A missing service has no hash, and the planner always names one.
 
-supervisor/plan/standby.go:
+internal/decide/plan/standby.go:
   'round.standby: !paired && !s.HasStandby()':
     A shortcut. The state rejects a standby that the service does not request.
   'round.awaitsStandby: !exists':
@@ -43,7 +43,7 @@ supervisor/plan/standby.go:
   'paired: !exists':
     A missing instance has no definition.
 
-supervisor/internal/postgres/failover/failover.go:
+internal/data/failover/failover.go:
   'Instance: exists':
     A missing instance has no host.
   'Machine.Next: m.waits == nil':
@@ -51,11 +51,11 @@ supervisor/internal/postgres/failover/failover.go:
   'Machine.Next: !exists':
     A missing pair names no host.
 
-supervisor/internal/postgres/failover/limits.go:
+internal/data/failover/limits.go:
   'turn.raiseLimits: t.up (3)':
     At worst, the control file is read once a minute.
 
-supervisor/internal/postgres/failover/primary.go:
+internal/data/failover/primary.go:
   'turn.primary: connected':
     A missing sender has flushed nothing.
   'turn.report: !streaming':
@@ -67,15 +67,15 @@ supervisor/internal/postgres/failover/primary.go:
   'turn.join: standby.Phase == state.Ready':
     The rule report comes first, and records that such a standby does not stream.
 
-supervisor/internal/postgres/failover/retention.go:
+internal/data/failover/retention.go:
   'turn.dropOverflowingSlot: t.needsSlot()':
     No copy depends on the slot yet, and the rule offer creates it again.
 
-supervisor/internal/postgres/failover/standby.go:
+internal/data/failover/standby.go:
   'turn.reportFitness: t.up':
     The result is unused while the server is down, and its next position restarts the timer.
 
-supervisor/internal/postgres/standby/leases.go:
+internal/data/standby/leases.go:
   'Standbys.keepLeases: needsSync':
     It only saves calls to Docker.
   'Standbys.keepLeases: len(specs) > 0':
@@ -85,7 +85,7 @@ supervisor/internal/postgres/standby/leases.go:
   'Standbys.syncKeepers: len(specs) == 0':
     The loop removes the same files. Only the empty directory, or a warning about its absence, remains.
 
-supervisor/internal/maintenance/decide.go:
+internal/cluster/maintenance/decide.go:
   'limit: phase == state.MaintenanceDraining':
     It only adds the TTL to the timeouts of two more phases.
   'schedule: s.Schedule != ""':
@@ -95,7 +95,7 @@ supervisor/internal/maintenance/decide.go:
   'staleArchive: c.Owns(a.Service)':
     The main spec has no continuous backup for another project's service.
 
-supervisor/internal/maintenance/drain.go:
+internal/cluster/maintenance/drain.go:
   'Staying: !defined':
     The entry would have no name, so it would match no instance.
   'lacksMemory: len(rooms) == 0':
@@ -103,15 +103,15 @@ supervisor/internal/maintenance/drain.go:
   'lacksMemory: defined':
     An undefined service needs no memory.
 
-supervisor/internal/maintenance/host.go:
+internal/cluster/maintenance/host.go:
   'Host.Step: !errors.Is(err, state.ErrRefused)':
     It affects only the daemon's log.
 
-supervisor/internal/maintenance/absence/absence.go:
+internal/decide/plan/absence.go:
   'MayBeDown: !r.Ended.IsZero()':
     A zero time is long ago.
 
-supervisor/state/release.go:
+internal/state/release.go:
   'change.keep: old.Revision == ch.Spec.Revision':
     The active revision is the newest, so the loop reaches it only if ten others are in use.
   'change.keep: ch.view == nil':
@@ -119,7 +119,7 @@ supervisor/state/release.go:
   'change.end: !ok':
     A missing release has no state.
 
-supervisor/state/release_restore.go:
+internal/state/release_restore.go:
   'Restore.isRestoredBy: t.Kind == TaskRestore':
     The only caller passes restores.
   'RollBack.restores: t.Kind == TaskPrune':
@@ -129,7 +129,7 @@ supervisor/state/release_restore.go:
   'change.pauseForOtherRestore: !ch.Rollout.Active()':
     A paused rollout would be paused again, and an ended one has no restores.
 
-supervisor/plan/rollback.go:
+internal/decide/plan/rollback.go:
   'lostWriterWarnings: i.Phase != state.Done':
     It only avoids a needless warning.
   'rollbackWarnings: target.Inputs == nil':
@@ -137,13 +137,13 @@ supervisor/plan/rollback.go:
   'rollbackWarnings: len(active.Inputs.Files) > 0':
     It only avoids a needless warning.
 
-supervisor/plan/rollback_data.go:
+internal/decide/plan/rollback_data.go:
   'backupsOfRevision: !retained':
     A missing release has no services, so its code differs.
   'backupsBefore: !seen':
     Every backup is newer than the zero record.
 
-supervisor/plan/rollback_restore.go:
+internal/decide/plan/rollback_restore.go:
   'round.stopForRestore: !i.Active() && i.Phase != state.Parked':
     The state rejects the drain of a failed or draining instance.
 
@@ -151,13 +151,13 @@ backup/sweep.go:
   'Remove: !errors.Is(err, ErrStalled)':
     The backup is being removed anyway. The attempt only waits for another timeout.
 
-supervisor/state/backup_drop.go:
+internal/state/backup_drop.go:
   'AcknowledgeDrop.apply: !ok':
     The next case rejects the command with another message.
   'AcknowledgeDrop.apply: !r.HoldsPruning()':
     A second acknowledgment only replaces the operator's name.
 
-supervisor/state/deletion_backups.go:
+internal/state/deletion_backups.go:
   'Cluster.ExpiredBackups: len(ids) == 0':
     A shortcut with the same result.
   'Cluster.ExpiredBackups: len(routine) == len(candidates)':
@@ -179,11 +179,11 @@ supervisor/state/deletion_backups.go:
   'Cluster.ExpiredBases: e.Hold == "" (2)':
     The base backup is held in either case, with another reason.
 
-supervisor/state/deletion_wait.go:
+internal/state/deletion_wait.go:
   'waitEnd: !since.IsZero()':
     A zero time is long ago.
 
-supervisor/state/machine_commands.go:
+internal/state/machine_commands.go:
   'RequestMachine.apply: cmd.Rehearsal':
     At worst, a failed machine is kept and billed for longer, as the command requested.
   'change.drainPoolHost: m.Phase == MachineDraining':
@@ -193,7 +193,7 @@ supervisor/state/machine_commands.go:
   'DeleteMachine.apply: joined':
     The leader sets Broken only for a machine that has joined.
 
-supervisor/state/project_removal.go:
+internal/state/project_removal.go:
   'change.followRemovals: !ch.Supports(stateformat.Maintenance)':
     A shortcut. The loop checks the format again.
   'Cluster.deletesDataOf: p.Removing()':
@@ -201,17 +201,17 @@ supervisor/state/project_removal.go:
   'change.postponeExpiry: p.IsPreview()':
     A permanent project never expires, whatever its time is.
 
-supervisor/plan/expiry.go:
+internal/decide/plan/expiry.go:
   'expirePreviews: !p.IsPreview()':
     The state rejects the expiry of such a project.
   'expirePreviews: p.Removed()':
     The state rejects the expiry of such a project.
 
-supervisor/images/gc.go:
+internal/host/images/gc.go:
   'GC.clean: errors.Is(err, ErrUsed)':
     It affects only the daemon's log.
 
-supervisor/internal/containers/removal/removal.go:
+internal/host/upkeep/removal.go:
   'Remover.awaited: p.Removing()':
     UnconfirmedHosts checks the same.
   'Remover.advance: at.failures >= reportAfter':
@@ -219,7 +219,7 @@ supervisor/internal/containers/removal/removal.go:
   'Remover.advance: !at.deleted':
     It affects only when a warning is recorded.
 
-supervisor/internal/pool/phases.go:
+internal/cluster/pool/phases.go:
   'term.track: !p.probe.succeeded()':
     It only saves probes.
   'term.orderNext: next == ""':
@@ -235,15 +235,15 @@ supervisor/internal/pool/phases.go:
   'term.delete: p.delete.succeeded()':
     The deletion would wait for a successful list. That can cost money, but the machine runs nothing.
 
-supervisor/tasks/swap_discard.go:
+internal/data/tasks/swap_discard.go:
   'swapper.discardSwap: err != nil && !errors.Is(err, os.ErrNotExist)':
     The note stays, so the cleanup is repeated after the next change of the state.
 
-supervisor/internal/maintenance/leader.go:
+internal/cluster/maintenance/leader.go:
   'Leader.step: !errors.Is(err, state.ErrRefused)':
     It only suppresses a warning.
 
-supervisor/internal/postgres/pitr/base.go:
+internal/data/pitr/base.go:
   'Prunable: e.Chain == h.ID':
     ExpireBases ignores the IDs that its chain does not have.
   'Archiver.prune: !errors.Is(err, witness.ErrUnreconciled)':
@@ -251,16 +251,16 @@ supervisor/internal/postgres/pitr/base.go:
   'Archiver.prune: len(cmds) == 0':
     An empty proposal changes nothing, and prune starts only if there was work.
 
-supervisor/tasks/restic.go:
+internal/data/tasks/restic.go:
   'resticFormat.prune: !done[key]':
     A shortcut. A second pass over a repository finds nothing more to forget.
 
-supervisor/plan/parking.go:
+internal/decide/plan/parking.go:
   'round.unpark: i.Phase != state.Parked':
     The state rejects Unpark for an instance that is not parked, and the loop tries the next instance.
   'round.unpark: r.free.anyFull()':
     A shortcut. The result matters only for a host that is full.
 
-supervisor/tasks/backup.go:
+internal/data/tasks/backup.go:
   'Runner.prune: !ok':
     A missing record has no copies and no size, so it is reported as removed either way.

@@ -79,11 +79,11 @@ func (h harness) compile(ctx context.Context, overlay, pkg string) (binary, erro
 
 // units compiles the simulations, and returns their units in the order in which a mutant meets them.
 func (h harness) units(ctx context.Context, overlay string) ([]*unit, error) {
-	failover, err := h.compile(ctx, overlay, "supervisor/internal/postgres/failover")
+	failover, err := h.compile(ctx, overlay, "internal/data/failover")
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := h.compile(ctx, overlay, "supervisor/internal/sim")
+	cluster, err := h.compile(ctx, overlay, "internal/node/sim")
 	if err != nil {
 		return nil, err
 	}

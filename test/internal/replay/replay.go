@@ -22,7 +22,7 @@ import (
 )
 
 // Package is the directory of the simulation, relative to the module's root.
-const Package = "supervisor/internal/sim"
+const Package = "internal/node/sim"
 
 //go:embed testdata/*.go
 var added embed.FS

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // A test is a top-level test function, fuzz target or example with output.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // hangLimit returns the time after which a test binary exits with a dump of its goroutines. Waits have

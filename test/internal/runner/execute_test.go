@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // sample has a test for each way to end. A test that calls once fails only in its first run.

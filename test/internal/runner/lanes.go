@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // runStages runs the stages in two lanes, each in order. CPU-bound stages run alongside the others, on one

@@ -24,7 +24,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 type runner struct {

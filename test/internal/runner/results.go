@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // An event is a line of test2json's output.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/test/internal/replay"
 )
 
@@ -40,17 +40,17 @@ func tools() map[string]string {
 	const fixture, traces = "writes a fixture", "needs request traces; see make test-traces"
 	return map[string]string{
 		"autoscale.TestTraces":                                  traces,
-		"supervisor/plan.TestPoolTraces":                        traces,
-		"supervisor/compose.TestThirdPartyComposeFiles":         "needs compose files; see make test-compose-files",
-		"supervisor/certs.TestHook":                             "is the DNS hook of other tests",
+		"internal/decide/plan.TestPoolTraces":                        traces,
+		"internal/project/compose.TestThirdPartyComposeFiles":         "needs compose files; see make test-compose-files",
+		"internal/ingress/certs.TestHook":                             "is the DNS hook of other tests",
 		"backup/dump.TestPostgresOfAnotherRelease":              "runs in a container of the stage databases-across",
 		"test/e2e.TestRehearsalOfMajorUpgrade":                  "runs in the stage databases-postgres18",
-		"supervisor/state.TestWriteTheLogOfTakeovers":           fixture,
-		"supervisor/state.TestWriteStoreLog":                    fixture,
-		"supervisor/state.TestWriteRollbackLog":                 fixture,
-		"supervisor/state.TestWriteDropLog":                     fixture,
-		"supervisor/state.TestWritePruningLog":                  fixture,
-		"supervisor/state.TestCertificateCommandsKeepTheirForm": fixture,
+		"internal/state.TestWriteTheLogOfTakeovers":           fixture,
+		"internal/state.TestWriteStoreLog":                    fixture,
+		"internal/state.TestWriteRollbackLog":                 fixture,
+		"internal/state.TestWriteDropLog":                     fixture,
+		"internal/state.TestWritePruningLog":                  fixture,
+		"internal/state.TestCertificateCommandsKeepTheirForm": fixture,
 		"test/e2e.TestRecordStoredBackups":                      fixture,
 		"test/upgrade.TestRecordFixture":                        fixture,
 	}

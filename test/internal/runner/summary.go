@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // summarize prints the outcomes, and returns an error if a stage has failed.

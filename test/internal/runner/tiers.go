@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 const (
@@ -149,7 +149,7 @@ func platformStages(c catalog) (all []stage) {
 	for n, s := range all {
 		// These tests run the tests of other packages on a host.
 		if slices.ContainsFunc(s.tests, named("TestEngine|TestNginx")) {
-			all[n].reads = `(supervisor/engine|lbconfig/nginx)/.*`
+			all[n].reads = `(internal/host/docker|lbconfig/nginx)/.*`
 		}
 	}
 	for _, image := range []string{"debian13", "newest", "redis8", "postgres18", "across"} {

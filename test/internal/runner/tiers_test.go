@@ -11,7 +11,7 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 const root = "../../.."
@@ -104,7 +104,7 @@ func TestOnlyTestenvSkipsTests(t *testing.T) {
 			call := callee(n)
 			receiver, method, _ := strings.Cut(call, ".")
 			skips := slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, method) && receiver != "book"
-			if (skips || call == "testing.Short") && !strings.HasPrefix(name, "internal/testenv/") {
+			if (skips || call == "testing.Short") && !strings.HasPrefix(name, "internal/testkit/testenv/") {
 				t.Errorf("%s calls %s: use package testenv", name, call)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // Mount is the path of the control directory in a container.

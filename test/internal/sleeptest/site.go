@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
 )
 
 // Service returns the compose file's entry for a site that sleeps after a second.

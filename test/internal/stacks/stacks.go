@@ -14,8 +14,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/rig"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/demo/rig"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // unpackedPackages is where .ci/install unpacks the Debian packages of the example stacks.

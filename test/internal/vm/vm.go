@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 

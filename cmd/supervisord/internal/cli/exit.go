@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/supervisord/supervisord/internal/cluster/membership"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/membership"
 )
 
 // Exit codes. They are defined only here and documented in ExitHelp.

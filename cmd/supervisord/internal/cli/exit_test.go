@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/supervisord/supervisord/internal/cluster/membership"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/membership"
 )
 
 func TestErrorsAreReportedWithACodeAndAHint(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func printCandidates(s console.Screen, t api.Takeover) {

@@ -3,7 +3,7 @@ package commands
 import (
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestWhenAdoptedContainersAreReplaced(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
-	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func list(e cli.Env) *cobra.Command {
@@ -114,7 +114,7 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 		case failure != "":
 			verified = console.Cell{Text: "failed: " + failure, As: console.Bad}
 			if len([]rune(verified.Text)) > maxFailureWidth {
-				verified.Text = excerpt.HeadRunes(verified.Text, maxFailureWidth-1)
+				verified.Text = text.HeadRunes(verified.Text, maxFailureWidth-1)
 			}
 		case b.Restorable:
 			verified = console.Cell{Text: fmt.Sprintf("yes, in %.1fs", b.DrillSeconds), As: console.Good}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -92,11 +92,11 @@ it covers.`,
 		case key == "":
 			return api.Cert{}, cli.Usage(errors.New("--key is required: specify a PEM file"))
 		}
-		chain, err := textfile.Read(cert)
+		chain, err := text.ReadFile(cert)
 		if err != nil {
 			return api.Cert{}, err
 		}
-		secret, err := textfile.Read(key)
+		secret, err := text.ReadFile(key)
 		if err != nil {
 			return api.Cert{}, err
 		}

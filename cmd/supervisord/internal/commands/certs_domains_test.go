@@ -3,8 +3,8 @@ package commands
 import (
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestCertsListsCustomerDomains(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // recoveringBackend completes each recovery immediately, and fails those on host broken.

@@ -3,8 +3,8 @@ package commands
 import (
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
 func TestLossesAreNamedOnlyIfThereIsAStandby(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
 func TestClientsBehindTheLocalProxyAreNamed(t *testing.T) {

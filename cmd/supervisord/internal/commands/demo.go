@@ -16,7 +16,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/demo/rig"
 )
 
 // demoProbe is the service on which the demo measures the host's capacity, so it has

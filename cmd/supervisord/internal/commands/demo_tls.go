@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/demo"
-	"github.com/supervisord/supervisord/internal/rig"
+	"github.com/supervisord/supervisord/internal/demo/rig"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 

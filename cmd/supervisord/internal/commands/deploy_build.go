@@ -7,11 +7,11 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/composebuild"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/host/docker/build"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/project/composebuild"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine"
-	"github.com/supervisord/supervisord/supervisor/engine/build"
 )
 
 // buildOptions configures how the images of a compose file are built.
@@ -104,9 +104,9 @@ func isolateBuild(o *build.Options, owner string) {
 
 // uniqueImageName returns the name under which a built or uploaded image is deployed or rehearsed.
 func uniqueImageName(image, id string, rehearsal bool) string {
-	name := engine.Unique(image, id)
+	name := docker.Unique(image, id)
 	if rehearsal {
-		return engine.Unique(name[:strings.LastIndex(name, ":")+1]+api.RehearsalTag, id)
+		return docker.Unique(name[:strings.LastIndex(name, ":")+1]+api.RehearsalTag, id)
 	}
 	return name
 }

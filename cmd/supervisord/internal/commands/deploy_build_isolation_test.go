@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine/enginetest"
+	"github.com/supervisord/supervisord/internal/host/docker/enginetest"
+	"github.com/supervisord/supervisord/internal/project/compose"
 )
 
 func TestOtherBuildsLeaveProductionsTagAndCacheAlone(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/engine"
+	"github.com/supervisord/supervisord/internal/host/docker"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 func TestBuildGivesImagesUniqueNames(t *testing.T) {
@@ -24,7 +24,7 @@ func TestBuildGivesImagesUniqueNames(t *testing.T) {
 		"acme/web:1.4-fedcba987654":   "acme/web:1.4-0123456789ab",
 		"acme/web:1.4-beta":           "acme/web:1.4-beta-0123456789ab",
 	} {
-		if got := engine.Unique(image, id); got != want {
+		if got := docker.Unique(image, id); got != want {
 			t.Errorf("%s becomes %s, want %s", image, got, want)
 		}
 	}

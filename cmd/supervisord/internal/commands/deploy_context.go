@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/compose"
 )
 
 // withCluster calls do with a client for the cluster that a compose file is meant for.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // The docker command only reads and writes its configuration here.

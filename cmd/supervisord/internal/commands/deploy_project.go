@@ -12,9 +12,9 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func (f *deployFlags) registerOverrides(c *cobra.Command) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
+	"github.com/supervisord/supervisord/internal/server/apitest"
 )
 
 func TestRehearsalReportsAndExits(t *testing.T) {

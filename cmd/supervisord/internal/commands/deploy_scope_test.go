@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 func TestDeployPrintsOnlyItsReleaseWithoutEscapeSequences(t *testing.T) {

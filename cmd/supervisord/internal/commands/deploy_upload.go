@@ -13,9 +13,9 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/internal/imagestream"
+	"github.com/supervisord/supervisord/internal/base/imagestream"
+	"github.com/supervisord/supervisord/internal/host/docker/build"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/engine/build"
 )
 
 // prepareImages handles --build and --upload. It sets the services' unique image names in

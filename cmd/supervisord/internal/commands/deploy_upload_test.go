@@ -14,10 +14,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/imagestream"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/base/imagestream"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
 )
 
 // forgetfulHost claims to have an image's first layer, and then rejects an upload without it.

@@ -12,10 +12,9 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/preview"
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 type eventsCommand struct {
@@ -78,7 +77,7 @@ func (x *eventsCommand) resolve(ctx context.Context, client *api.Client) error {
 	case x.since == "" && x.until == "":
 		return nil
 	}
-	now, err := preview.Now(ctx, client)
+	now, err := previewNow(ctx, client)
 	if err == nil && x.since != "" {
 		x.filter.Since, err = parseTimeOrAge(now, "--since", x.since)
 	}

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/internal/wait"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Following events reconnects after a daemon restart, without missing or

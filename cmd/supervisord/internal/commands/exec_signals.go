@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/supervisord/supervisord/supervisor/session"
+	"github.com/supervisord/supervisord/internal/cluster/session"
 )
 
 // interruptTimeout is how long a command may take to exit after an interrupt

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/internal/project/compose"
 )
 
 const fileUsage = "the compose file, or - for standard input with the project in the current directory; further files are overrides"

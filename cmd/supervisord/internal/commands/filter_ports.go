@@ -5,7 +5,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/internal/portfilter"
+	"github.com/supervisord/supervisord/internal/helper/portfilter"
 	"github.com/supervisord/supervisord/supervisor"
 )
 

@@ -11,9 +11,8 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/firewall"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
 	"github.com/supervisord/supervisord/supervisor"
-	"github.com/supervisord/supervisord/supervisor/membership"
 )
 
 // Init returns the init command.
@@ -66,7 +65,7 @@ func start(ctx context.Context, e cli.Env, advertise string, not bool) error {
 	if err != nil {
 		return fmt.Errorf("address for the other hosts: %w", err)
 	}
-	firewall.Warn(ctx, e.Err, firewall.OnHost, int(at.Port()))
+	warnOfFirewall(ctx, e.Err, firewallOnHost, int(at.Port()))
 	if not {
 		fmt.Fprintln(e.Err, "This takes effect when the daemon starts.")
 		return nil

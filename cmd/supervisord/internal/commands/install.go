@@ -13,8 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/firewall"
-	"github.com/supervisord/supervisord/internal/durable"
+	"github.com/supervisord/supervisord/internal/base/durable"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/supervisor"
 	"github.com/supervisord/supervisord/systemd"
@@ -82,7 +81,7 @@ If a package installed the binary and the unit, they are not overwritten.`,
 			if err := i.do(cmd.Context()); err != nil || i.root != "" {
 				return err
 			}
-			firewall.Warn(cmd.Context(), e.Err, firewall.OnHost, 80, 443)
+			warnOfFirewall(cmd.Context(), e.Err, firewallOnHost, 80, 443)
 			return nil
 		},
 	}

@@ -16,10 +16,10 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/membership"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // maxToken is the maximum size of a token read from standard input.
@@ -145,18 +145,18 @@ func unroutable(ctx context.Context, client *api.Client) ([]string, error) {
 }
 
 // readToken returns the join token from the flag, a file or standard input.
-func readToken(stdin io.Reader, text, file string) (string, error) {
+func readToken(stdin io.Reader, content, file string) (string, error) {
 	switch {
-	case text == "" && file == "":
+	case content == "" && file == "":
 		return "", errors.New("--token or --join-token-file is required; to get a token, run supervisord token create on a host in the cluster")
-	case text != "" && file != "":
+	case content != "" && file != "":
 		return "", errors.New("--token and --join-token-file cannot be combined")
 	case file != "":
-		data, err := textfile.Read(file)
+		data, err := text.ReadFile(file)
 		return strings.TrimSpace(string(data)), err
-	case text == "-":
+	case content == "-":
 		data, err := io.ReadAll(io.LimitReader(stdin, maxToken))
-		return strings.TrimSpace(textfile.Decode(string(data))), err
+		return strings.TrimSpace(text.Decode(string(data))), err
 	}
-	return text, nil
+	return content, nil
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
 	"github.com/supervisord/supervisord/supervisor"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/membership"
 )
 
 // isUnused reports whether stateDir belongs to this host's service, and the service still

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/supervisor/membership"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
 )
 
 func TestAFailedJoinRestoresAnUnusedHost(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/supervisor/mirror"
+	"github.com/supervisord/supervisord/internal/helper/mirror"
 )
 
 // Mirror returns the command run by the containers that copy data between

@@ -16,12 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/freeport"
-	"github.com/supervisord/supervisord/internal/testenv"
-	"github.com/supervisord/supervisord/internal/wait"
+	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestScrapeConfigFollowsTheListener(t *testing.T) {
@@ -104,7 +103,7 @@ func startPrometheus(t *testing.T, tool, config string) func(query string, serie
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	address, err := freeport.Reserve()
+	address, err := wait.ReservePorts()
 	if err != nil {
 		t.Fatal(err)
 	}

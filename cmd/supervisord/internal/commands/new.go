@@ -13,9 +13,9 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/compose/draft"
-	"github.com/supervisord/supervisord/supervisor/engine/build"
+	"github.com/supervisord/supervisord/internal/host/docker/build"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/project/draft"
 )
 
 const newHelp = `new writes a starter compose file and lists the assumptions it made. It does not

@@ -15,11 +15,10 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/preview"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/ratefile"
+	"github.com/supervisord/supervisord/internal/decide/capacity"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/capacity"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 const planHelp = `plan simulates an edited compose file against the last 24 hours of load and
@@ -148,7 +147,7 @@ func (f *planFlags) run(ctx context.Context, client *api.Client, spec state.Spec
 }
 
 func (f *planFlags) try(ctx context.Context, client *api.Client, edited state.Service) (planned, error) {
-	s, err := preview.Of(ctx, client, edited.Name, f.since, planStep)
+	s, err := previewOf(ctx, client, edited.Name, f.since, planStep)
 	if err != nil {
 		return planned{}, err
 	}
@@ -171,7 +170,7 @@ func (f *planFlags) try(ctx context.Context, client *api.Client, edited state.Se
 
 // requested returns the load from the CSV file. It adds the file's gaps to
 // s.Incomplete.
-func (f *planFlags) requested(s *preview.Service) (capacity.Load, error) {
+func (f *planFlags) requested(s *recordedService) (capacity.Load, error) {
 	perInstance := f.perInstance
 	if cost := s.Load.Cost(); perInstance == 0 && cost > 0 {
 		perInstance = 1 / cost

@@ -15,11 +15,10 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/preview"
+	"github.com/supervisord/supervisord/internal/decide/capacity"
+	"github.com/supervisord/supervisord/internal/decide/plan"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/capacity"
-	"github.com/supervisord/supervisord/supervisor/plan"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // These values are assumed for a file without a host pool, and until a machine has joined.
@@ -105,7 +104,7 @@ func (f *planFlags) tryPool(ctx context.Context, client *api.Client, spec state.
 		if !kept || (f.requests != "" && !slices.Contains(names, running.Name)) {
 			continue
 		}
-		s, err := preview.Recorded(ctx, client, running.Name, status.At, f.since, planStep)
+		s, err := recordedLoad(ctx, client, running.Name, status.At, f.since, planStep)
 		if err == nil && f.requests != "" {
 			s.Load, err = f.requested(&s)
 		}

@@ -10,10 +10,9 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/preview"
+	"github.com/supervisord/supervisord/internal/decide/capacity"
+	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/capacity"
-	"github.com/supervisord/supervisord/supervisor/problems"
 )
 
 // recommendation is the output of the recommend command.
@@ -40,7 +39,7 @@ when you need to add a host. Nothing is changed. Test the values with
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	return cli.Answer(e, c, func(ctx context.Context, client *api.Client, args []string) (recommendation, error) {
-		s, err := preview.Of(ctx, client, args[0], 7*24*time.Hour, 2*time.Minute)
+		s, err := previewOf(ctx, client, args[0], 7*24*time.Hour, 2*time.Minute)
 		if err != nil {
 			return recommendation{}, cli.AboutService(ctx, client, args[0], err)
 		}

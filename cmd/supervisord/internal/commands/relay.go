@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/internal/helper/accept"
 	"github.com/supervisord/supervisord/internal/helper/lease"
+	"github.com/supervisord/supervisord/internal/helper/relay"
+	"github.com/supervisord/supervisord/internal/helper/socket"
 	"github.com/supervisord/supervisord/internal/helper/vip"
-	"github.com/supervisord/supervisord/supervisor/relay"
 )
 
 // Relay returns the command run by the containers that relay connections
@@ -39,7 +39,7 @@ func Relay(e cli.Env) *cobra.Command {
 			case keep:
 				return lease.Keep(cmd.Context(), o.Dir, slog.New(slog.NewTextHandler(e.Err, nil)))
 			case acceptFor > 0:
-				return accept.For(cmd.Context(), acceptFor, strings.Split(o.Listen, ","))
+				return socket.AcceptFor(cmd.Context(), acceptFor, strings.Split(o.Listen, ","))
 			case refuse:
 				return relay.Refuse()
 			case balance:

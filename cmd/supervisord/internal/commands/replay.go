@@ -9,9 +9,8 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/preview"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/exchange"
 )
 
 // replayPart is the period replayed per API call, which keeps each call short.
@@ -37,7 +36,7 @@ scaling algorithm are counted, but not recomputed.`,
 	p := cli.NewPrinter(e, c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		return e.WithClient(func(client *api.Client) error {
-			now, err := preview.Now(cmd.Context(), client)
+			now, err := previewNow(cmd.Context(), client)
 			if err != nil {
 				return err
 			}

@@ -3,8 +3,8 @@ package commands
 import (
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestDefaultRevisionForDataOnAnOlderDaemon(t *testing.T) {

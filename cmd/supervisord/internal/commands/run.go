@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/cluster/idle"
 	"github.com/supervisord/supervisord/supervisor"
-	"github.com/supervisord/supervisord/supervisor/idle"
 )
 
 // runFlags are the flags of the daemon.
@@ -85,7 +85,7 @@ func (f *runFlags) complete(e cli.Env) error {
 		if info.Mode().Perm()&0o077 != 0 {
 			return fmt.Errorf("--token-file: %s is readable by other users (mode %04o): run chmod 600 on it", f.tokenFile, info.Mode().Perm())
 		}
-		token, err := textfile.Read(f.tokenFile)
+		token, err := text.ReadFile(f.tokenFile)
 		if err != nil {
 			return fmt.Errorf("--token-file: %w", err)
 		}

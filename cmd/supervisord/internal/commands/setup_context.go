@@ -11,8 +11,8 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/setup"
-	"github.com/supervisord/supervisord/internal/textfile"
-	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/project/compose"
 )
 
 // savedContext returns the context that setup writes. It has only a name if it does not exist yet.
@@ -38,7 +38,7 @@ func (f *setupFlags) savedContext() (saved remote.Context, err error) {
 
 // directoryContext returns the x-context of the compose file in the working directory, or the default context.
 func directoryContext() (string, error) {
-	text, err := textfile.Read(defaultFile)
+	text, err := text.ReadFile(defaultFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/setup"
-	"github.com/supervisord/supervisord/internal/testenv"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/server/apitest"
 )
 
 func TestCommandsShareOneSizeLimit(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/internal/suggest"
+	"github.com/supervisord/supervisord/internal/base/suggest"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/wording"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
 // statusAnswer is the output of the status command.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -37,7 +37,7 @@ func printRanking(s console.Screen, top api.Top) {
 		s.Printf("The logs are long, so only the latest requests are included.\n")
 	}
 	for _, host := range console.SortedKeys(top.Missing) {
-		s.Printf("Requests through %s are missing: %s\n", host, excerpt.Line(top.Missing[host]))
+		s.Printf("Requests through %s are missing: %s\n", host, text.Line(top.Missing[host]))
 	}
 	if len(top.Rows) == 0 {
 		return
@@ -45,7 +45,7 @@ func printRanking(s console.Screen, top api.Top) {
 	rows := [][]console.Cell{console.Cells("SHARE", "TIME", "REQUESTS", "MEAN", strings.ToUpper(top.By))}
 	for _, r := range top.Rows {
 		mean := fmt.Sprintf("%.0fms", 1000*r.Seconds/float64(r.Requests))
-		rows = append(rows, console.Cells(console.Percent(r.Share), fmt.Sprintf("%.1fs", r.Seconds), strconv.Itoa(r.Requests), mean, excerpt.Line(r.Name)))
+		rows = append(rows, console.Cells(console.Percent(r.Share), fmt.Sprintf("%.1fs", r.Seconds), strconv.Itoa(r.Requests), mean, text.Line(r.Name)))
 	}
 	s.Printf("\n")
 	s.Table(rows)

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestAddressesFollowTheTLSOfTheirHostname(t *testing.T) {

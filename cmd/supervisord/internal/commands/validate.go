@@ -13,9 +13,9 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/internal/composebuild"
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/project/composebuild"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // validation is the output of the validate command.

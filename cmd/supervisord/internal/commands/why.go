@@ -14,9 +14,8 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/preview"
+	"github.com/supervisord/supervisord/internal/decide/capacity"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/capacity"
 )
 
 // Why returns the why command.
@@ -79,7 +78,7 @@ type explanation struct {
 }
 
 func decidedAt(ctx context.Context, client *api.Client, service, at string) (explanation, error) {
-	now, err := preview.Now(ctx, client)
+	now, err := previewNow(ctx, client)
 	if err != nil {
 		return explanation{}, err
 	}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/diskspace"
+	"github.com/supervisord/supervisord/internal/base/diskspace"
 )
 
 // Percent formats a fraction as a whole percentage.

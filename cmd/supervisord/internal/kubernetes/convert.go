@@ -11,8 +11,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Options configures a conversion.

@@ -15,7 +15,7 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/internal/project/compose"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")

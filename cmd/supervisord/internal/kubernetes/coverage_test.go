@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // meaningless returns the fields of state.Spec that describe no setting of their

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // port is a port of a container.

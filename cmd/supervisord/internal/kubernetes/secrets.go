@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/supervisor/compose"
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // SecretFiles returns the paths of the host files that become entries of

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // gap is a field of the spec that has no equivalent. key is its compose key,

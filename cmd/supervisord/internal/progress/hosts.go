@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
-	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/internal/decide/problems"
 )
 
 // warnOfHosts names the hosts through which clients may not get a release that is healthy.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // idleStopTime is the time in which an idle instance stops, even if it ignores the stop signal.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/supervisord/supervisord/internal/suggest"
+	"github.com/supervisord/supervisord/internal/base/suggest"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/wording"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
-	"github.com/supervisord/supervisord/supervisor/wording"
 )
 
 // warnOfMigrations prints what restored data lacks, unless missing is nil. That is no error: most changes

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // RestoreQuestion returns the confirmation prompt that describes what a restore

@@ -3,8 +3,8 @@ package progress
 import (
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestRehearsalCanFailAfterTheJoin(t *testing.T) {

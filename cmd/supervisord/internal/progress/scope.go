@@ -3,7 +3,7 @@ package progress
 import (
 	"slices"
 
-	"github.com/supervisord/supervisord/supervisor/state"
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // scope selects the events of a release, a canary or a host. The zero scope selects all events,

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
-	"github.com/supervisord/supervisord/internal/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 

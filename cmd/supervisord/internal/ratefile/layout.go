@@ -12,7 +12,7 @@ import (
 type kind int
 
 const (
-	text kind = iota
+	label kind = iota
 	number
 	moment
 )
@@ -29,7 +29,7 @@ func kindOf(cell string) kind {
 	case numberForm.MatchString(cell):
 		return number
 	}
-	return text
+	return label
 }
 
 // layout describes the rows and columns of a file.
@@ -52,7 +52,7 @@ func layoutOf(data []byte, comma rune) (layout, error) {
 		return layout{}, err
 	}
 	l := layout{kinds: columnKinds(first)}
-	all := len(slices.DeleteFunc(slices.Clone(l.kinds), func(k kind) bool { return k == text }))
+	all := len(slices.DeleteFunc(slices.Clone(l.kinds), func(k kind) bool { return k == label }))
 	start := slices.IndexFunc(first, func(r row) bool { return l.matches(r) == all })
 	if start < 0 || all == 0 {
 		return l, errEmpty
@@ -71,7 +71,7 @@ func layoutOf(data []byte, comma rune) (layout, error) {
 // column is text if less than half of these rows have a number or time in it.
 func columnKinds(rows []row) []kind {
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
-		return !slices.ContainsFunc(r.cells, func(cell string) bool { return kindOf(cell) != text })
+		return !slices.ContainsFunc(r.cells, func(cell string) bool { return kindOf(cell) != label })
 	})
 	widths := map[int]int{}
 	width := 0
@@ -99,7 +99,7 @@ func columnKinds(rows []row) []kind {
 func (l layout) matches(r row) int {
 	n := 0
 	for column, k := range l.kinds {
-		if k != text && kindOf(r.at(column)) == k {
+		if k != label && kindOf(r.at(column)) == k {
 			n++
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 const (
@@ -47,10 +47,10 @@ func Read(r io.Reader) (Rates, error) {
 	if len(data) > maxSize {
 		return Rates{}, errors.New("the file exceeds the size limit of 64 MiB")
 	}
-	if data = textfile.Decode(data); slices.Contains(data, 0) {
+	if data = text.Decode(data); slices.Contains(data, 0) {
 		return Rates{}, errors.New("the file is not text: save it as CSV in UTF-8")
 	}
-	t, err := readTable(textfile.EndLines(data))
+	t, err := readTable(text.EndLines(data))
 	if err != nil {
 		return Rates{}, err
 	}

@@ -171,7 +171,7 @@ func (l layout) extract(data []byte, comma rune) (table, error) {
 		switch {
 		case err != nil:
 			return t, err
-		case r.line < l.data[0].line || slices.Equal(r.cells, l.header.cells) || (summaryName.MatchString(r.cells[0]) && l.kinds[0] != text):
+		case r.line < l.data[0].line || slices.Equal(r.cells, l.header.cells) || (summaryName.MatchString(r.cells[0]) && l.kinds[0] != label):
 			continue
 		case len(r.cells) > max(len(l.kinds), len(l.header.cells)) || (len(l.header.cells) > 1 && len(r.cells) > len(l.header.cells)):
 			return t, fmt.Errorf("line %d has more values than the file has columns: write decimals with a point, and no thousands separators", r.line)

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
 )
 
 // apiDocument holds the parts of the OpenAPI document that the reference shows.

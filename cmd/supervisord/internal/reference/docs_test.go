@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/compose"
+	"github.com/supervisord/supervisord/internal/project/compose"
 )
 
 var update = flag.Bool("update", false, "write the generated pages")

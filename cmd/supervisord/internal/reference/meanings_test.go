@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 // meanings returns a one-sentence description of each supervisord-specific key.

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/supervisord/supervisord/internal/suggest"
+	"github.com/supervisord/supervisord/internal/base/suggest"
 )
 
 var (

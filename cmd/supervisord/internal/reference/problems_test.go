@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/supervisor/problems"
+	"github.com/supervisord/supervisord/internal/decide/problems"
 )
 
 // kinds returns a short description of each kind of problem.

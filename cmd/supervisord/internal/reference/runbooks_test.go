@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/docs"
-	"github.com/supervisord/supervisord/supervisor/api/runbook"
+	"github.com/supervisord/supervisord/internal/server/ui"
 )
 
 func TestRunbooksIndexIsComplete(t *testing.T) {
 	index, _, _ := strings.Cut(docs.Runbooks, "\n## ")
-	for _, name := range runbook.Names() {
+	for _, name := range ui.RunbookNames() {
 		if !strings.Contains(index, "](#"+name+")") {
 			t.Errorf("the index of docs/runbooks.md has no link to %s", name)
 		}

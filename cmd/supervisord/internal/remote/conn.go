@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 const (
@@ -33,7 +33,7 @@ type conn struct {
 	// in and out are ssh's standard input and output.
 	in, out  *os.File
 	reader   *bufio.Reader
-	messages excerpt.TailWriter
+	messages text.TailWriter
 	// kill stops the process. exited is closed when the process is gone and status is set.
 	kill   context.CancelFunc
 	exited chan struct{}

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/durable"
-	"github.com/supervisord/supervisord/internal/textfile"
+	"github.com/supervisord/supervisord/internal/base/durable"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // Context is a named cluster.
@@ -60,7 +60,7 @@ func ContextsFile(lookup func(name string) (string, bool)) string {
 // ReadContexts reads a contexts file. A missing or empty file has no contexts.
 func ReadContexts(path string) (Contexts, error) {
 	all := Contexts{Contexts: []Context{}}
-	data, err := textfile.Read(path)
+	data, err := text.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(bytes.TrimSpace(data)) == 0) {
 		return all, nil
 	}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/excerpt"
+	"github.com/supervisord/supervisord/internal/base/text"
 )
 
 // Shell runs scripts as root on one host. The scripts share one SSH session.
@@ -97,14 +97,14 @@ func (s *Shell) Run(ctx context.Context, script string, input io.Reader) (string
 	}
 	_, result, found := strings.Cut(out, outputMark+"\n")
 	if !found {
-		return "", &hintedError{fmt.Errorf("the login runs no commands: %s", excerpt.Head(excerpt.Line(out), 200)), "log in as a user with a shell"}
+		return "", &hintedError{fmt.Errorf("the login runs no commands: %s", text.Head(text.Line(out), 200)), "log in as a user with a shell"}
 	}
 	return result, nil
 }
 
 func (s *Shell) ssh(ctx context.Context, command string, input io.Reader) (string, error) {
 	var out strings.Builder
-	var messages excerpt.TailWriter
+	var messages text.TailWriter
 	cmd := exec.CommandContext(ctx, "ssh", append(slices.Clip(s.arguments), command)...)
 	cmd.Env = s.environ
 	cmd.Stdin = input
@@ -119,7 +119,7 @@ func (s *Shell) ssh(ctx context.Context, command string, input io.Reader) (strin
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		return out.String(), nil
 	}
-	message := excerpt.Line(cmp.Or(messages.String(), excerpt.Tail(out.String(), 400)))
+	message := text.Line(cmp.Or(messages.String(), text.Tail(out.String(), 400)))
 	if cmd.ProcessState.ExitCode() == sshFailed {
 		return "", &hintedError{errors.New(cmp.Or(message, "the SSH connection was closed")), "check that you can log in to " + s.address.Host + " with ssh"}
 	}

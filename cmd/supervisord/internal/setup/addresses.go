@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/supervisord/supervisord/internal/hostaddr"
-	"github.com/supervisord/supervisord/supervisor/membership"
+	"github.com/supervisord/supervisord/internal/base/hostaddr"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
 )
 
 // assignAddresses sets Addresses. A member keeps its address unless the user selects a network.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/problems"
-	"github.com/supervisord/supervisord/supervisor/state"
 )
 
 func TestRestartWaitsForOperations(t *testing.T) {

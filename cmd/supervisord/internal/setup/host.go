@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/provision"
+	"github.com/supervisord/supervisord/internal/base/provision"
 )
 
 // Shell runs a script as root on a host, and returns its output. The input may be nil.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/supervisord/supervisord/internal/provision"
+	"github.com/supervisord/supervisord/internal/base/provision"
 )
 
 // runFunction runs a shell function in a temporary root with the given files. Files in bin are fake programs.

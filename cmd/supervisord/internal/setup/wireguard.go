@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/hostaddr"
+	"github.com/supervisord/supervisord/internal/base/hostaddr"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 

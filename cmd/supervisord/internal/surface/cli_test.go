@@ -12,8 +12,8 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands"
+	"github.com/supervisord/supervisord/internal/cluster/membership"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/membership"
 )
 
 // allCommands returns every command, including hidden and deprecated ones.

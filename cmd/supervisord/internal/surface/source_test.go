@@ -16,9 +16,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/supervisor/api"
-	"github.com/supervisord/supervisord/supervisor/api/apitest"
-	"github.com/supervisord/supervisord/supervisor/compose"
 )
 
 const root = "../../../.."
@@ -116,7 +116,7 @@ func eachJSONField(t *testing.T, visit func(pkg, name string, field *ast.Field))
 		case *ast.StructType:
 			if strings.HasPrefix(pkg, "cmd/") {
 				add(pkg, "cli", n)
-			} else if strings.HasPrefix(pkg, "supervisor/api") && pkg != "supervisor/api/internal/openapi" {
+			} else if strings.HasPrefix(pkg, "supervisor/api") && pkg != "internal/server/openapi" {
 				add(pkg, "api", n)
 			}
 		}

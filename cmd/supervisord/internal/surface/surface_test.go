@@ -29,8 +29,8 @@ func surfaces() map[string]func(*testing.T) []string {
 		"enumerated-values": enumeratedValues,
 		"flag-defaults":     flagDefaults,
 		"metrics":           metrics,
-		"event-kinds":       func(t *testing.T) []string { return constants(t, "supervisor/state", "EventKind") },
-		"problem-keys":      func(t *testing.T) []string { return constants(t, "supervisor/problems", "Key") },
+		"event-kinds":       func(t *testing.T) []string { return constants(t, "internal/state", "EventKind") },
+		"problem-keys":      func(t *testing.T) []string { return constants(t, "internal/decide/problems", "Key") },
 		"compose-keys":      composeKeys,
 	}
 }

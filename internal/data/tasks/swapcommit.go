@@ -1,0 +1,48 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
+)
+
+// This file obtains the cluster's consent before a restore replaces live data.
+
+// SwapCluster provides a host's view of the cluster.
+type SwapCluster interface {
+	Current() (state.Cluster, <-chan struct{})
+	Propose(ctx context.Context, cmds ...state.Command) error
+}
+
+// retryDelay is the pause before repeating a report whose outcome is unknown.
+const retryDelay = 2 * time.Second
+
+// AwaitSwapCommit reports that a task's copy is loaded, and waits until its swap is committed. It waits through
+// a partition. If some hosts cannot record the commit, it returns immediately.
+func AwaitSwapCommit(ctx context.Context, cluster SwapCluster, t state.Task) error {
+	for {
+		c, changed := cluster.Current()
+		now, _ := c.Tasks.Get(t.Service)
+		switch {
+		case now.ID != t.ID:
+			return fmt.Errorf("task %s was canceled", t.ID)
+		case now.Irrevocable(), !now.ForRollback && !c.Supports(stateformat.Avoidance):
+			return nil
+		case now.Loaded.IsZero():
+			// After any other error, the outcome shows in the state.
+			if err := cluster.Propose(ctx, state.ReportLoaded{Task: t.ID, Service: t.Service}); errors.Is(err, state.ErrRefused) {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		case <-time.After(retryDelay):
+		}
+	}
+}

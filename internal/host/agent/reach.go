@@ -1,0 +1,215 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/lbconfig"
+)
+
+// reacher checks which instances on other hosts are reachable from this host,
+// so that its nginx can skip the rest immediately. This works locally, even
+// during a partition, and long before the leader declares a host lost.
+type reacher struct {
+	// changed wakes the router. It has a buffer of one.
+	changed chan struct{}
+
+	mu  sync.Mutex
+	out map[string]bool
+	// failed counts the consecutive failed attempts by address.
+	failed map[string]int
+}
+
+const (
+	reachEvery   = time.Second
+	reachTimeout = 500 * time.Millisecond
+	// reachTries is the number of failed attempts after which an unresponsive
+	// address is skipped. An address that refuses connections is skipped
+	// immediately.
+	reachTries = 2
+	// reachDials is the maximum number of concurrent dials.
+	reachDials = 16
+)
+
+func newReacher() *reacher {
+	return &reacher{changed: make(chan struct{}, 1), out: map[string]bool{}, failed: map[string]int{}}
+}
+
+// run checks reachability until the context is done.
+func (r *reacher) run(ctx context.Context, a *Agent) error {
+	next := ctxtime.NextTick(reachEvery)
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-next:
+			next = ctxtime.NextTick(reachEvery)
+		}
+		c, _, _ := a.routingState()
+		r.look(ctx, a, routedElsewhere(c, a.Host))
+	}
+}
+
+// routedElsewhere returns the addresses that nginx routes to on other hosts, by
+// host. Hosts without a peer address are omitted.
+func routedElsewhere(c state.Cluster, host string) map[string][]string {
+	at := map[string][]string{}
+	for i := range c.Instances.Values() {
+		routed := i.Phase == state.Ready || i.Reserve || c.IsLastResort(i)
+		if routed && i.Address != "" && i.Host != host {
+			at[i.Host] = append(at[i.Host], i.Address)
+		}
+	}
+	maps.DeleteFunc(at, func(name string, _ []string) bool {
+		h, ok := c.Hosts.Get(name)
+		return !ok || h.Peer == ""
+	})
+	return at
+}
+
+// look pings every host once, and dials the instances of the hosts that do not
+// respond.
+func (r *reacher) look(ctx context.Context, a *Agent, at map[string][]string) {
+	c, _, _ := a.routingState()
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	suspects := []string{}
+	for name, addresses := range at {
+		h, _ := c.Hosts.Get(name)
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+			defer cancel()
+			if a.Ping(ctx, h) == nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			suspects = append(suspects, addresses...)
+		})
+	}
+	wg.Wait()
+	found := r.tryAll(ctx, a, suspects)
+	// Retry unresponsive addresses immediately.
+	again := slices.DeleteFunc(slices.Clone(suspects), func(address string) bool { return found[address] == nil || refused(found[address]) })
+	second := r.tryAll(ctx, a, again)
+	if ctx.Err() != nil {
+		return
+	}
+	if r.note(found, second) {
+		a.Log.InfoContext(ctx, "the reachable instances of other hosts have changed", "unreachable", r.unreachable())
+		select {
+		case r.changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// tryAll dials addresses concurrently and returns the results.
+func (r *reacher) tryAll(ctx context.Context, a *Agent, addresses []string) map[string]error {
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	found := make(map[string]error, len(addresses))
+	slots := make(chan struct{}, reachDials)
+	for _, address := range addresses {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+			defer cancel()
+			err := a.Dial(ctx, address)
+			mu.Lock()
+			defer mu.Unlock()
+			found[address] = err
+		})
+	}
+	wg.Wait()
+	return found
+}
+
+// note records rounds of dial results, each keyed by address. Addresses that
+// were not dialed count as reachable. It reports whether the set of unreachable
+// addresses changed.
+func (r *reacher) note(rounds ...map[string]error) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	failed := map[string]int{}
+	for _, tries := range rounds {
+		for address, err := range tries {
+			switch {
+			case err == nil:
+				delete(failed, address)
+			case refused(err):
+				failed[address] = reachTries
+			case isLocalResourceError(err):
+				if n := r.failed[address]; n > 0 {
+					failed[address] = n
+				}
+			default:
+				if failed[address] == 0 {
+					failed[address] = r.failed[address]
+				}
+				failed[address]++
+			}
+		}
+	}
+	out := map[string]bool{}
+	for address, n := range failed {
+		if n >= reachTries {
+			out[address] = true
+		}
+	}
+	changed := !maps.Equal(out, r.out)
+	r.failed = failed
+	r.out = out
+	return changed
+}
+
+// unreachable returns the skipped addresses in order.
+func (r *reacher) unreachable() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Sorted(maps.Keys(r.out))
+}
+
+// refused reports whether err is an explicit rejection rather than a timeout.
+func refused(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH)
+}
+
+// reachable returns cfg with the unreachable servers set aside. If all servers of a
+// site are unreachable, they are all retained, because this host is then more
+// likely to be at fault. A reachable reserve serves instead, also if the site has no servers.
+func (r *reacher) reachable(cfg lbconfig.Config) lbconfig.Config {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	hasReserve := func(s lbconfig.Site) bool { return len(s.Reserve) > 0 }
+	if len(r.out) == 0 && !slices.ContainsFunc(cfg.Sites, hasReserve) {
+		return cfg
+	}
+	cfg.Sites = slices.Clone(cfg.Sites)
+	for n, site := range cfg.Sites {
+		cfg.Sites[n].Reserve = slices.DeleteFunc(slices.Clone(site.Reserve), func(s lbconfig.Server) bool { return r.out[s.Address] })
+		var left, out []lbconfig.Server
+		for _, s := range site.Servers {
+			if r.out[s.Address] {
+				out = append(out, s)
+			} else {
+				left = append(left, s)
+			}
+		}
+		if len(left) == 0 {
+			left, cfg.Sites[n].Reserve = cfg.Sites[n].Reserve, nil
+		}
+		if len(left) > 0 {
+			cfg.Sites[n].Servers, cfg.Sites[n].Unreachable = left, out
+		}
+	}
+	return cfg
+}

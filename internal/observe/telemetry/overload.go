@@ -1,0 +1,46 @@
+package telemetry
+
+import (
+	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/decide/problems"
+)
+
+// addHeld adds the requests that nginx holds or sheds to a service's load. They reach no instance, so an
+// overloaded service would otherwise seem to have just the load that it can serve. meanRate is the rate at which
+// requests have reached the instances, over the same period as the rates of the queue.
+func (k *clients) addHeld(f *autoscale.Frame, meanRate float64, service string, hosts []string) {
+	var o problems.Overload
+	hasQueue := false
+	for _, host := range hosts {
+		if all := k.heard[host]; len(all) > 0 && f.At.Sub(all[len(all)-1].at) <= clientsStale {
+			own, reported := all[len(all)-1].Facts.Overloads[service]
+			o.Add(own)
+			hasQueue = hasQueue || reported
+		}
+	}
+	if !hasQueue {
+		return
+	}
+	f.Use[autoscale.InFlight] += float64(o.Held)
+	f.Queued += float64(o.Held)
+	// The latest rate would mistake the release of held requests for a surge.
+	f.Use[autoscale.Requests] = max(0, meanRate+o.Excess)
+	for _, latency := range []autoscale.Metric{autoscale.LatencyP50, autoscale.LatencyP95, autoscale.LatencyP99} {
+		f.Use[latency] += o.WaitSeconds
+	}
+}
+
+// excess returns plan.View.Excess.
+func (k *Collector) excess() map[string]float64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	all := map[string]float64{}
+	for host, f := range k.facts {
+		for name, o := range f.Overloads {
+			if k.now().Sub(k.contact[host]) <= clientsStale {
+				all[name] += max(0, o.Excess)
+			}
+		}
+	}
+	return all
+}

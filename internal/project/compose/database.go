@@ -1,0 +1,222 @@
+package compose
+
+import (
+	"net"
+	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/supervisord/supervisord/internal/state"
+)
+
+// enginePort returns the default port of a database engine.
+func enginePort(engine string) int {
+	return map[string]int{"postgres": 5432, "mysql": 3306, "redis": 6379}[engine]
+}
+
+// readDatabase reads x-database, which is false or {engine: postgres, port:
+// 5432}. If v is nil, the engine is inferred from the image.
+func readDatabase(r *report, p place, v *value, service, image string) *state.Database {
+	if v == nil {
+		if engine := ImageEngine(image); engine != "" {
+			return &state.Database{Name: service, Engine: engine, Port: enginePort(engine)}
+		}
+		return nil
+	}
+	if v.kind == scalarKind {
+		if v.text != "false" {
+			r.at(p, v, v.written(), "false, or a mapping with engine and port")
+		}
+		return nil
+	}
+	db := state.Database{Name: service}
+	rules{closed: true, known: map[string]shape{
+		"engine":  into(&db.Engine, readEngine),
+		"port":    into(&db.Port, readPort),
+		"standby": into(&db.Standby, readBool),
+	}}.check(r, p, v)
+	if v.kind != mapKind {
+		return nil
+	}
+	if v.get("engine") == nil {
+		if db.Engine = ImageEngine(image); db.Engine == "" {
+			r.path(p.child("engine"), "missing", wantEngine)
+		}
+	}
+	if db.Port == 0 {
+		db.Port = enginePort(db.Engine)
+	}
+	return &db
+}
+
+const wantEngine = "postgres, mysql or redis"
+
+func readEngine(r *report, p place, v *value) string {
+	oneOf("postgres", "mysql", "redis")(r, p, v)
+	return v.text
+}
+
+// readSupervisor reads the top-level x-supervisor:
+//
+//	nginx: {container: edge, listen: ["80", "127.0.0.1:8080"], …}
+//	databases: [{name: billing, engine: postgres, address: "10.0.0.5:5432", backup: {…}}]
+//	backup: {age_identity_file: /etc/supervisord/age.key}
+func readSupervisor(r *report, p place, v *value) (state.Nginx, []state.Database, state.BackupSettings) {
+	var nginx state.Nginx
+	var databases []state.Database
+	var settings state.BackupSettings
+	if v == nil {
+		return nginx, nil, settings
+	}
+	rules{closed: true, known: map[string]shape{
+		"nginx":     readNginx(&nginx),
+		"tls":       anything, // checked by readTLS
+		"databases": readDatabases(&databases),
+		"backup":    readBackupSettings(&settings),
+		"alerts":    anything, // checked by readAlerts
+		"notify":    anything, // checked by readNotify
+		"host_pool": anything, // checked by readHostPool
+		// checked by readStatusPage
+		"status_page": anything,
+		// checked by readPublicAddress
+		"public_address": anything,
+		// checked by readMaintenance
+		"maintenance": anything,
+		"previews":    anything, // checked by readPreviews
+	}}.check(r, p, v)
+	return nginx, databases, settings
+}
+
+var containerPattern = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+
+func readContainerName(r *report, p place, v *value) string {
+	str(r, p, v)
+	if !r.isBad(p) && !containerPattern.MatchString(v.text) {
+		r.at(p, v, v.written(), "the name of a container")
+	}
+	return v.text
+}
+
+func readListen(at *[]string) shape {
+	return func(r *report, p place, v *value) {
+		each(func(r *report, p place, v *value) {
+			if v.kind != scalarKind || !isListen(v.text) {
+				r.wrongKind(p, v, `a port such as "80" or an address such as "127.0.0.1:8080"`)
+				return
+			}
+			*at = append(*at, v.text)
+		})(r, p, v)
+		if v.kind == listKind && len(v.items) == 0 {
+			r.at(p, v, "found an empty list", "at least one address, or no listen key")
+		}
+	}
+}
+
+func isListen(s string) bool {
+	if n, err := strconv.ParseUint(strings.TrimPrefix(s, "*:"), 10, 16); err == nil {
+		return n > 0
+	}
+	a, err := netip.ParseAddrPort(s)
+	return err == nil && a.Port() > 0 && a.Addr().Zone() == ""
+}
+
+func readDatabases(at *[]state.Database) shape {
+	return each(func(r *report, p place, v *value) {
+		var db state.Database
+		rules{closed: true, known: map[string]shape{
+			"name":    into(&db.Name, readDatabaseName),
+			"engine":  into(&db.Engine, readEngine),
+			"address": into(&db.Address, readAddress),
+			"backup":  anything, // checked by readExternalBackup
+		}}.check(r, p, v)
+		for _, name := range []string{"name", "engine", "address"} {
+			if v.kind == mapKind && v.get(name) == nil {
+				r.path(p.child(name), "missing", "name, engine and address")
+			}
+		}
+		if x := v.get("backup"); x != nil {
+			readExternalBackup(r, p.child("backup"), x, &db)
+		}
+		*at = append(*at, db)
+	})
+}
+
+func readDatabaseName(r *report, p place, v *value) string {
+	if v.kind != scalarKind || !servicePattern.MatchString(v.text) {
+		r.wrongKind(p, v, "at most 50 lowercase letters, digits and inner hyphens")
+	}
+	return v.text
+}
+
+var hostPattern = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.:-]*[a-zA-Z0-9])?$`)
+
+func readAddress(r *report, p place, v *value) string {
+	host, port, err := net.SplitHostPort(v.text)
+	if v.kind != scalarKind || err != nil || !hostPattern.MatchString(host) || !validRange(port) || strings.Contains(port, "-") {
+		r.wrongKind(p, v, "host:port")
+	}
+	return v.text
+}
+
+var (
+	userPattern = regexp.MustCompile(`^[a-zA-Z0-9_][a-zA-Z0-9_.@-]{0,62}$`)
+	// clusterHostPattern matches the names of cluster hosts.
+	clusterHostPattern = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,61}[a-zA-Z0-9])?$`)
+)
+
+// readExternalBackup reads the backup key of an external database. It accepts the keys
+// of x-backup except engine, plus connection settings:
+//
+//	user: backup
+//	database: billing
+//	credentials_file: /etc/supervisord/billing.pgpass
+//	host: a                     # by default, the first capable host
+//	verify_image: postgres:16   # image for restore tests
+func readExternalBackup(r *report, p place, v *value, db *state.Database) {
+	before := len(r.errs)
+	b := &state.Backup{Engine: db.Engine}
+	login := state.Login{}
+	keys := backupKeys(b)
+	keys["user"] = into(&login.User, like(userPattern, "a database user name"))
+	keys["credentials_file"] = into(&login.Credentials, readKeyFile)
+	keys["host"] = into(&login.Host, like(clusterHostPattern, "the name of a cluster host"))
+	keys["verify_image"] = into(&login.Image, like(imagePattern, "the name of an image such as postgres:16"))
+	rules{closed: true, known: keys}.check(r, p, v)
+	if v.kind != mapKind {
+		return
+	}
+	needed := map[string]string{"credentials_file": "the path of a password file (mode 600) on the hosts"}
+	if db.Engine != "redis" {
+		needed["user"] = "the user that reads the database"
+		needed["database"] = "the name of the database at " + db.Address
+	}
+	for name, want := range needed {
+		if v.get(name) == nil {
+			r.path(p.child(name), "missing", want)
+		}
+	}
+	if named := v.get("database"); named != nil && db.Engine == "redis" {
+		r.key(p.child("database"), named, "Redis backups always include all databases", "no database key")
+	}
+	readBackupSchedules(r, p, v, b)
+	if b.Verify != "" && login.Image == "" {
+		r.key(p.child("verify"), v.get("verify"), "restore tests need a container image, but none is set", "verify_image, such as postgres:16")
+	}
+	if len(r.errs) > before {
+		return
+	}
+	db.Backup = b
+	db.Login = login
+}
+
+// like returns a reader for a string that must match pattern.
+func like(pattern interface{ MatchString(string) bool }, want string) func(*report, place, *value) string {
+	return func(r *report, p place, v *value) string {
+		str(r, p, v)
+		if !r.isBad(p) && !pattern.MatchString(v.text) {
+			r.at(p, v, v.written(), want)
+		}
+		return v.text
+	}
+}

@@ -1,0 +1,100 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
+)
+
+// Projects resolves compose files into specs that include their files and variables. An
+// error with a Temporary method is not the project's fault.
+type Projects interface {
+	// Resolve parses a text with the bundle's files and variables. The bundle may be nil.
+	Resolve(ctx context.Context, c state.Cluster, text []byte, b *state.Bundle) (spec state.Spec, warnings []string, err error)
+	// WithImages returns the active spec with the given images, which text already has.
+	WithImages(ctx context.Context, c state.Cluster, text []byte, images map[string]string) (state.Spec, error)
+	// TraceKeys records who has set the keys of the compose file, and rejects a spec that would replace newer values.
+	// flagged maps each service whose image is set apart from the file to the file's image, or to "".
+	// A build of the file maps to itself.
+	TraceKeys(ctx context.Context, c state.Cluster, spec state.Spec, b *state.Bundle, flagged map[string]string) (state.Spec, error)
+	// Finish makes the hashes of a pinned spec cover its files.
+	Finish(c state.Cluster, spec state.Spec) state.Spec
+}
+
+// storesProjects reports whether revisions include their files and variables.
+func (r *Releases) storesProjects(c state.Cluster) bool {
+	return r.Projects != nil && c.Supports(stateformat.Sealed)
+}
+
+// resolve returns the spec of a deploy, whose images are already set in text.
+func (r *Releases) resolve(ctx context.Context, c state.Cluster, text []byte, d exchange.Deploy) (spec state.Spec, warnings []string, err error) {
+	switch {
+	case d.Text == "" && d.Project != nil:
+		return spec, nil, &exchange.Error{Status: http.StatusBadRequest, Message: "project requires text"}
+	case !r.storesProjects(c):
+		spec, warnings, err = r.resolveOnHost(ctx, c, text, d.Project)
+	case d.Text == "":
+		spec, err = r.Projects.WithImages(ctx, c, text, d.Images)
+	default:
+		spec, warnings, err = r.Projects.Resolve(ctx, c, text, d.Project)
+	}
+	var temporary interface{ Temporary() bool }
+	switch {
+	case err == nil:
+		return spec, warnings, nil
+	case errors.Is(err, exchange.ErrRefused):
+		return spec, nil, err
+	case errors.As(err, &temporary) && temporary.Temporary():
+		return spec, nil, &exchange.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "nothing was changed"}
+	}
+	return spec, nil, invalidFile(err)
+}
+
+// resolveOnHost parses a text with this host's files and variables, as older hosts do.
+func (r *Releases) resolveOnHost(ctx context.Context, c state.Cluster, text []byte, b *state.Bundle) (state.Spec, []string, error) {
+	if b == nil || len(b.Files)+len(b.Environment) == 0 {
+		return r.File.Parse(ctx, text)
+	}
+	ignored := fmt.Sprintf("variables and files are read on %s, not where you deploy from, until all hosts are upgraded", r.Host)
+	if len(b.Overrides) > 0 {
+		return state.Spec{}, nil, errors.Join(errors.New("overrides cannot be deployed until all hosts are upgraded"), c.CanPropose(state.SealedCommand{}))
+	}
+	spec, warnings, err := r.File.Parse(ctx, text)
+	if err != nil {
+		return spec, nil, fmt.Errorf("%w\n%s", err, ignored)
+	}
+	return spec, append(warnings, ignored), nil
+}
+
+// commit activates a spec and returns the active revision. An operator who edits a file on a
+// host and deploys there races with the host's own commit of that edit, which is no conflict.
+func (r *Releases) commit(ctx context.Context, cmd state.SetSpec, before ...state.Command) (uint64, error) {
+	if p, loading := r.current().LoadingRollback(); loading {
+		return cmd.Base, conflict(fmt.Errorf("a rollback to revision %d has started meanwhile", p.Command.To))
+	}
+	err := r.propose(ctx, append(before, cmd)...)
+	if err == nil {
+		return cmd.Base + 1, nil
+	}
+	if now := r.current(); errors.Is(err, state.ErrRefused) && now.Spec.Same(cmd.Spec) {
+		return now.Spec.Revision, nil
+	}
+	return cmd.Base, err
+}
+
+// recordProvenance commits that a client has the active revision's values, which entitles the client to
+// change them later. It creates no revision.
+func (r *Releases) recordProvenance(ctx context.Context, c state.Cluster, spec state.Spec) error {
+	if !spec.Same(c.Spec) || spec.Inputs == nil || c.Spec.Inputs == nil || len(spec.Inputs.Provenance) == 0 ||
+		reflect.DeepEqual(spec.Inputs.Provenance, c.Spec.Inputs.Provenance) {
+		return nil
+	}
+	_, err := r.commit(ctx, state.SetSpec{Spec: spec, Base: c.Spec.Revision})
+	return err
+}

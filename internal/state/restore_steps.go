@@ -1,0 +1,90 @@
+package state
+
+import (
+	"time"
+
+	"github.com/supervisord/supervisord/internal/state/stateformat"
+)
+
+// A restore loads a copy alongside the live data, commits, and then swaps the two. The load changes
+// nothing, so it may be repeated or abandoned. A committed swap is repeated until its outcome is known.
+
+// RestoreSteps is the progress of a restore that replaces live data. It requires stateformat.Avoidance.
+type RestoreSteps struct {
+	// ForRollback means that the leader commits the swap, once a rollback has replaced the code.
+	ForRollback bool `json:"for_rollback,omitempty"`
+	// Loaded is when the copy was complete and checked.
+	Loaded time.Time `json:"loaded,omitzero"`
+	// Committed means that the task's host may swap.
+	Committed bool `json:"committed,omitempty"`
+}
+
+// ReportLoaded records that the copy of a restore is ready. It also commits the swap, unless the
+// restore is for a rollback.
+type ReportLoaded struct {
+	Task    string `json:"task"`
+	Service string `json:"service"`
+}
+
+// CommitSwap lets a rollback's restore replace the live data.
+type CommitSwap struct {
+	Task    string `json:"task"`
+	Service string `json:"service"`
+}
+
+func (ch *change) runningRestore(service, id string) (Task, error) {
+	t, _ := ch.Tasks.Get(service)
+	if t.ID != id || t.Kind != TaskRestore {
+		return t, refuse("task %s was canceled", id)
+	}
+	return t, nil
+}
+
+func (cmd ReportLoaded) apply(ch *change) error {
+	t, err := ch.runningRestore(cmd.Service, cmd.Task)
+	if err != nil || !t.Loaded.IsZero() {
+		return err
+	}
+	t.Loaded = ch.now
+	if !t.ForRollback {
+		return ch.commitSwap(t)
+	}
+	ch.Tasks = ch.Tasks.Put(t.Service, t)
+	return nil
+}
+
+func (cmd CommitSwap) apply(ch *change) error {
+	t, err := ch.runningRestore(cmd.Service, cmd.Task)
+	switch {
+	case err != nil:
+		return err
+	case t.Loaded.IsZero():
+		return refuse("task %s has not loaded its copy", t.ID)
+	case !ch.Rollout.Active() || !ch.Rollout.restoring(t.Backup):
+		return refuse("no rollback is waiting for task %s", t.ID)
+	}
+	return ch.commitSwap(t)
+}
+
+func (ch *change) commitSwap(t Task) error {
+	if ch.switching(t.Uses()) {
+		return refuse("the primary of %s is being switched", t.Uses())
+	}
+	t.Committed = true
+	ch.Tasks = ch.Tasks.Put(t.Service, t)
+	return nil
+}
+
+// Irrevocable reports whether a restore may have started to replace live data.
+func (t Task) Irrevocable() bool { return t.Committed || t.Swapping() }
+
+// OutlastsSilence reports whether a task stays assigned to a host that has just been lost.
+func (c Cluster) OutlastsSilence(t Task) bool {
+	commitsFirst := t.Kind == TaskRestore && t.replacesData() && c.Supports(stateformat.Avoidance)
+	return commitsFirst || t.Irrevocable()
+}
+
+// leavesDoubt reports whether a failed task may have replaced the live data nevertheless.
+func (cmd FinishTask) leavesDoubt(t Task) bool {
+	return cmd.Error != "" && t.Committed && !cmd.Unchanged
+}

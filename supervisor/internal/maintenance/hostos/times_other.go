@@ -1,9 +1,0 @@
-//go:build !linux
-
-package hostos
-
-import "time"
-
-func bootTime() (at time.Time, known bool) { return time.Time{}, false }
-
-func creationTime(string) (at time.Time, exists bool) { return time.Time{}, false }
