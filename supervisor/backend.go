@@ -16,17 +16,18 @@ import (
 	"github.com/supervisord/supervisord/internal/ingress/certs"
 	"github.com/supervisord/supervisord/internal/observe/history"
 	"github.com/supervisord/supervisord/internal/project/deploy"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/statuspage"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 // backend returns the daemon's implementation of the API.
-func (s *Daemon) backend() api.Backend {
+func (s *Daemon) backend() server.Backend {
 	n := s.node
 	releases := releaseBackend{n.Releases, s.pullOverview(), s.awaitsProject, s.options.Config}
 	previews := previewBackend{n.Releases, s.pins()}
-	return api.Backend{
+	return server.Backend{
 		ClusterBackend:   n.Cluster,
 		HostBackend:      s,
 		InstanceBackend:  instances.All{Host: s.options.Host, Local: s.instances(), Peers: n.Peers},

@@ -5,8 +5,8 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/project/deploy"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 // previewBackend resolves deploys for dry runs.
@@ -27,7 +27,7 @@ type projectBackend struct {
 }
 
 // DeployerFor implements api.ProjectBackend.
-func (b projectBackend) DeployerFor(target state.DeployTarget) api.Deployer {
+func (b projectBackend) DeployerFor(target state.DeployTarget) server.Deployer {
 	scoped := b.Releases.In(target)
 	b.releaseBackend.Releases = scoped
 	b.previewBackend.releases = scoped

@@ -8,14 +8,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/server/auth"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 func main() {
 	backend := apitest.New()
-	handler, err := api.Handler(backend.API(), api.Options{Log: slog.Default(), Now: backend.Now, SignIns: &auth.SignInDesk{}})
+	handler, err := server.Handler(backend.API(), server.Options{Log: slog.Default(), Now: backend.Now, SignIns: &auth.SignInDesk{}})
 	if err != nil {
 		log.Fatalf("create the API: %v", err)
 	}

@@ -16,8 +16,8 @@ import (
 	"testing"
 )
 
-// This file tests the module's structure: which packages may import which,
-// which package owns each heavy dependency, and what pure packages must not do.
+// This file tests the module's structure: which package owns each heavy dependency, and what pure
+// packages must not do. layers_test.go has the order of imports.
 // Change a rule here, in a commit that explains why.
 
 const module = "github.com/supervisord/supervisord"
@@ -34,7 +34,7 @@ func ownedBy() map[string][]string {
 		"github.com/google/renameio":          {"internal/base/durable", "test/internal/clocktest"},
 		"github.com/fsnotify":                 {"internal/project/watch"},
 		"go.yaml.in/yaml":                     {"internal/project/compose", "test/internal/mutants", "internal/decide/filekeys"},
-		"github.com/prometheus/client_golang": {"supervisor/api"},
+		"github.com/prometheus/client_golang": {"internal/server"},
 		"github.com/prometheus/client_model":  {"internal/observe/appmetric"},
 		"github.com/prometheus/common":        {"internal/observe/appmetric"},
 		"github.com/hashicorp/raft":           {"raftstore"},
@@ -53,21 +53,20 @@ func ownedBy() map[string][]string {
 	}
 }
 
-// pure returns the packages that must do no I/O.
+// pure returns the packages that must do no I/O, in addition to all packages in internal/decide.
 func pure() []string {
 	return []string{
-		"autoscale", "lbconfig", "lbconfig/accesslog", "internal/state", "internal/decide/plan", "internal/decide/poolsize",
-		"internal/base/hostaddr", "internal/decide/traffic", "internal/decide/problems", "internal/decide/traffic",
-		"internal/data/failover", "internal/decide/rehearsal", "internal/decide/domains",
-		"internal/decide/capacity", "internal/decide/problems", "internal/decide/dbversion", "internal/decide/diff",
-		"internal/observe/health", "internal/state/wording", "internal/base/text", "internal/base/suggest", "cmd/supervisord/internal/kubernetes",
-		"internal/decide/preflight", "internal/decide/filekeys",
+		"autoscale", "lbconfig", "lbconfig/accesslog", "internal/state", "internal/state/wording", "internal/data/failover",
+		"internal/base/hostaddr", "internal/base/suggest", "cmd/supervisord/internal/kubernetes",
 	}
 }
 
 // pureFiles returns the files that must do no I/O although their packages may.
 func pureFiles() []string {
-	return []string{"backup/schedule.go", "backup/retention.go", "internal/data/locks/decide.go"}
+	return []string{
+		"backup/schedule.go", "backup/retention.go", "internal/data/locks/decide.go", "internal/base/text/quote.go",
+		"internal/observe/health/symptoms.go", "internal/observe/health/certs.go",
+	}
 }
 
 // The maximum sizes of a file, in words; see the function words. A line has about four. Tests have tables.
@@ -96,14 +95,14 @@ func (s source) test() bool { return strings.HasSuffix(s.file, "_test.go") || fo
 // forTests reports whether pkg is a test helper package, such as agenttest or
 // rafttest, or is nested in one.
 func forTests(pkg string) bool {
-	return under(pkg, "internal/testkit/testenv") ||
+	return under(pkg, "internal/testkit") ||
 		slices.ContainsFunc(strings.Split(pkg, "/"), func(e string) bool { return strings.HasSuffix(e, "test") })
 }
 
 // program reports whether the file is part of a command, where root contexts
 // may be created.
 func (s source) program() bool {
-	return under(s.pkg, "cmd") || under(s.pkg, "internal/demo") || under(s.pkg, "internal/demo/rig") || s.tree.Name.Name == "main"
+	return under(s.pkg, "cmd") || under(s.pkg, "internal/demo") || s.tree.Name.Name == "main"
 }
 
 func under(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
@@ -168,30 +167,6 @@ func rules() map[string]func(source) []string {
 	}
 }
 
-func importRule(s source) []string {
-	if s.test() {
-		return nil
-	}
-	allowed, known := mayImport()[s.pkg]
-	if !known {
-		return []string{s.whole("package %s has no row in mayImport", s.pkg)}
-	}
-	var found []string
-	for _, p := range s.imports() {
-		own, ok := strings.CutPrefix(p, module+"/")
-		switch {
-		case !ok:
-		case own == "internal/state/stateformat":
-			// The package has only constants and imports nothing, so it adds no dependency.
-		case forTests(own):
-			found = append(found, s.whole("%s is for tests only", own))
-		case !slices.Contains(allowed, own):
-			found = append(found, s.whole("%s may not import %s", s.pkg, own))
-		}
-	}
-	return found
-}
-
 func dependencyRule(s source) []string {
 	if strings.HasSuffix(s.file, "_test.go") {
 		return nil
@@ -215,7 +190,8 @@ func dependencyRule(s source) []string {
 }
 
 func purityRule(s source) []string {
-	if s.test() || (!slices.Contains(pure(), s.pkg) && !slices.Contains(pureFiles(), path.Join(s.pkg, s.file))) {
+	isPure := under(s.pkg, "internal/decide") || slices.Contains(pure(), s.pkg) || slices.Contains(pureFiles(), path.Join(s.pkg, s.file))
+	if s.test() || !isPure {
 		return nil
 	}
 	var found []string
@@ -345,19 +321,8 @@ func TestArchitecture(t *testing.T) {
 			}
 		})
 	}
-	t.Run("every row is a package", func(t *testing.T) {
-		there := map[string]bool{}
-		for _, s := range all {
-			there[s.pkg] = true
-		}
-		for pkg := range mayImport() {
-			if !there[pkg] {
-				t.Errorf("mayImport has a row for %s, which has no files", pkg)
-			}
-		}
-	})
 	t.Run("every row is used", func(t *testing.T) {
-		for _, row := range unused(all, mayImport(), ownedBy()) {
+		for _, row := range unused(all, ownedBy()) {
 			t.Error(row)
 		}
 	})
@@ -373,18 +338,16 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		want string
 	}{
 		{
-			"a leaf knows nobody", "imports", "autoscale", "a.go",
-			`import ` + own + `internal/state"`, "autoscale may not import internal/state",
+			"an import from above", "imports", "internal/state", "a.go",
+			`import ` + own + `internal/decide/plan"`, "internal/state is below internal/decide",
 		},
-		{"an allowed arrow", "imports", "internal/decide/plan", "a.go", `import ` + own + `autoscale"`, ""},
-		{
-			"an arrow the other way", "imports", "internal/state", "a.go",
-			`import ` + own + `internal/decide/plan"`, "internal/state may not import internal/decide/plan",
-		},
-		{"tests may", "imports", "internal/state", "a_test.go", `import ` + own + `internal/decide/plan"`, ""},
-		{"packages for tests may", "imports", "raftstore/rafttest", "a.go", `import ` + own + `raftstore"`, ""},
-		{"nobody else knows those", "imports", "supervisor", "a.go", `import ` + own + `raftstore/rafttest"`, "is for tests only"},
-		{"a new package needs a row", "imports", "supervisor/utils", "a.go", ``, "no row in mayImport"},
+		{"an import from below", "imports", "internal/decide/plan", "a.go", `import ` + own + `internal/state/wording"`, ""},
+		{"an import within a layer", "imports", "internal/decide/problems", "a.go", `import ` + own + `internal/decide/plan"`, ""},
+		{"the client imports the server", "imports", "supervisor/api", "a.go", `import ` + own + `internal/server"`, "is below"},
+		{"a library imports another", "imports", "backup", "a.go", `import ` + own + `autoscale"`, "libraries are independent"},
+		{"a test imports from above", "imports", "internal/state", "a_test.go", `import ` + own + `internal/decide/plan"`, ""},
+		{"code imports a test package", "imports", "supervisor", "a.go", `import ` + own + `raftstore/rafttest"`, "is for tests only"},
+		{"a package outside the layers", "imports", "internal/utils", "a.go", ``, "is in no layer"},
 
 		{
 			"a stranger imports Docker's client", "dependencies", "internal/host/agent", "a.go",
@@ -409,7 +372,7 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only internal/project/compose and test/"},
 		{
 			"Prometheus elsewhere", "dependencies", "supervisor", "a.go",
-			`import "github.com/prometheus/client_golang/prometheus"`, "only supervisor/api may import",
+			`import "github.com/prometheus/client_golang/prometheus"`, "only internal/server may import",
 		},
 
 		{"a clock", "purity", "autoscale", "a.go", `import "time"; var x = time.Now()`, "uses time.Now"},

@@ -129,7 +129,7 @@ func TestArchLimitsCanFail(t *testing.T) {
 }
 
 // unused returns the rule entries that allow an import that no package uses.
-func unused(all []source, arrows, owners map[string][]string) []string {
+func unused(all []source, owners map[string][]string) []string {
 	imported := map[string][]string{}
 	for _, s := range all {
 		// The rule for dependencies applies to test helpers too.
@@ -138,13 +138,6 @@ func unused(all []source, arrows, owners map[string][]string) []string {
 		}
 	}
 	var rows []string
-	for _, pkg := range slices.Sorted(maps.Keys(arrows)) {
-		for _, to := range arrows[pkg] {
-			if !slices.Contains(imported[pkg], module+"/"+to) {
-				rows = append(rows, fmt.Sprintf("mayImport: %s does not import %s", pkg, to))
-			}
-		}
-	}
 	for _, dependency := range slices.Sorted(maps.Keys(owners)) {
 		for _, owner := range owners[dependency] {
 			used := false
@@ -160,12 +153,12 @@ func unused(all []source, arrows, owners map[string][]string) []string {
 }
 
 func TestArchUnusedRowsAreFound(t *testing.T) {
-	s, err := parse("supervisor", "a.go", []byte("package x\nimport (\"github.com/a/b/c\"; \""+module+"/raftstore\")\n"))
+	s, err := parse("supervisor", "a.go", []byte("package x\nimport \"github.com/a/b/c\"\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := unused([]source{s}, map[string][]string{"supervisor": {"raftstore", "systemd"}}, map[string][]string{"github.com/a/b": {"supervisor"}, "github.com/a": {"backup"}})
-	want := []string{"mayImport: supervisor does not import systemd", "ownedBy: backup does not import github.com/a"}
+	got := unused([]source{s}, map[string][]string{"github.com/a/b": {"supervisor"}, "github.com/a": {"backup"}})
+	want := []string{"ownedBy: backup does not import github.com/a"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -234,7 +234,7 @@ func (c *Client) request(ctx context.Context, method, path string, q url.Values,
 		r.Header.Set("Authorization", "Bearer "+c.token)
 	}
 	if c.wait != "" {
-		r.Header.Set(waitHeader, c.wait)
+		r.Header.Set(exchange.WaitHeader, c.wait)
 	}
 	return r, nil
 }
@@ -262,7 +262,6 @@ func roundTrip[T any](c *Client, r *http.Request) (answer T, err error) {
 	} else if err != nil {
 		return answer, fmt.Errorf("read the response to %s: %w", r.URL.Path, err)
 	}
-	fillDeprecated(&answer)
 	return answer, nil
 }
 

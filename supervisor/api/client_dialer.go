@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 )
 
 // Dialer opens connections to a daemon's unix socket by other means, such as SSH.
@@ -30,7 +31,7 @@ func NewClientWithDialer(where string, d Dialer) *Client {
 // Any other text is ignored, because the socket needs no credential. The client shares c's connections.
 func (c *Client) WithToken(token string) *Client {
 	limited := *c
-	if token = strings.TrimSpace(text.Decode(token)); strings.HasPrefix(token, tokenPrefix) {
+	if token = strings.TrimSpace(text.Decode(token)); strings.HasPrefix(token, exchange.TokenPrefix) {
 		limited.token = token
 	}
 	return &limited

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -73,10 +74,6 @@ func (c *Client) projectQuery() url.Values {
 	return q
 }
 
-// projectsHeader is in every response of a daemon that supports side projects. An older daemon
-// ignores the project parameter, and would apply a request to the main project.
-const projectsHeader = "Supervisord-Projects"
-
 // checkBeforeChange keeps a change of a side project from reaching an older daemon.
 func (c *Client) checkBeforeChange(ctx context.Context, method string) error {
 	if method == http.MethodGet || len(c.projectQuery()) == 0 {
@@ -88,7 +85,7 @@ func (c *Client) checkBeforeChange(ctx context.Context, method string) error {
 
 // checkSupport returns an error if a response is from a daemon that has ignored the client's project.
 func (c *Client) checkSupport(response *http.Response) error {
-	if response.Header.Get(projectsHeader) != "" || len(c.projectQuery()) == 0 {
+	if response.Header.Get(exchange.ProjectsHeader) != "" || len(c.projectQuery()) == 0 {
 		return nil
 	}
 	return &Error{

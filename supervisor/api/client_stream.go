@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -143,7 +144,7 @@ func (c *Client) Logs(ctx context.Context, service string, q LogsQuery, out io.W
 		}
 		return fmt.Errorf("read the log of %s: %w", service, err)
 	}
-	if response.Trailer.Get(incompleteTrailer) != "" {
+	if response.Trailer.Get(exchange.IncompleteTrailer) != "" {
 		return errors.New("the log is incomplete; its last line has the reason")
 	}
 	return nil

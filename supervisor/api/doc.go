@@ -1,27 +1,5 @@
-// Package api implements the daemon's HTTP API, its Go client, its Prometheus
-// metrics and its web UI. The server and the client share the types in
-// types.go, so they cannot drift apart.
+// Package api is the Go client of the daemon's HTTP API, with the types of its requests and responses.
 //
-// The server reads the cluster state and the host's measurements from a
-// Backend, and proposes commands to it. Responses are JSON, including errors
-// ([Error]), unless a route declares another media type, as the metrics, logs,
-// event streams and the web UI do.
-//
-// # Access control
-//
-// Each route requires a role: read, rehearse, deploy or admin. A user of the
-// Unix socket, which root and the socket's group can open, has the admin role,
-// unless the request has a project token or a token with the rehearse role.
-// Over TCP, the role comes from an API token, the token file or a browser
-// session. Without one, a caller can view the status, events and metrics,
-// unless the daemon requires a token. Logs need the read role, because
-// applications may write anything to them.
-//
-// A web page from another origin can neither read nor make changes: the server
-// rejects cross-origin requests that make changes and, to prevent DNS
-// rebinding, any Host header that is not an IP address, localhost, the name of
-// a cluster host or a configured name.
-//
-// Known secrets are redacted from responses. Only the admin role gets the
-// compose file and unredacted logs.
+// [NewClient] connects to a daemon's Unix socket or TCP address. If the daemon rejects a request, the
+// method returns an [*Error], which matches [ErrNotFound] or another of the Err values.
 package api

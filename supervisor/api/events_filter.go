@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -48,38 +47,6 @@ func concernsService(e state.Event, name string) bool {
 		return slices.Contains(d.Added, name) || slices.Contains(d.Changed, name) || slices.Contains(d.Removed, name)
 	}
 	return e.Service == name || e.Object == "service "+name || e.Object == "backups of "+name || e.Object == "database "+state.InstanceName(name, 1)
-}
-
-func eventFilterParams() []param {
-	return []param{
-		{"before", paramInt, "End before the event with this sequence number"},
-		{"since", paramTime, "Omit earlier events"},
-		{"until", paramTime, "Omit events from this time on"},
-		{"service", paramString, "Comma-separated service names"},
-		{"host", paramString, "Comma-separated host names"},
-		{"instance", paramString, "Comma-separated instance names"},
-		{"kind", paramString, "Comma-separated event kinds"},
-		{"severity", paramString, "Minimum severity: info, warning or error"},
-	}
-}
-
-func eventFilterOf(r *http.Request) (f EventFilter, err error) {
-	values := r.URL.Query()
-	list := func(name string) []string {
-		return strings.FieldsFunc(strings.Join(values[name], ","), func(r rune) bool { return r == ',' || r == ' ' })
-	}
-	f = EventFilter{Services: list("service"), Hosts: list("host"), Instances: list("instance"), Kinds: list("kind"), Severity: state.Severity(values.Get("severity"))}
-	if !slices.Contains([]state.Severity{"", state.SeverityInfo, state.SeverityWarning, state.SeverityError}, f.Severity) {
-		return f, invalid("severity %q: expected info, warning or error", f.Severity)
-	}
-	if f.Before, err = uintParam(r, "before", 0); err != nil {
-		return f, err
-	}
-	if f.Since, err = timeParam(r, "since", time.Time{}); err != nil {
-		return f, err
-	}
-	f.Until, err = timeParam(r, "until", time.Time{})
-	return f, err
 }
 
 func (f EventFilter) values() url.Values {

@@ -1,15 +1,6 @@
 package api
 
-import (
-	"context"
-	"net/http"
-)
-
-// HelperBackend manages this host's helper containers.
-type HelperBackend interface {
-	// RenewHelpers returns once the replacements have started.
-	RenewHelpers(ctx context.Context) (HelperRenewal, error)
-}
+import "context"
 
 // HelperRenewal is the response to POST /v1/helpers/renew.
 type HelperRenewal struct {
@@ -23,19 +14,4 @@ type HelperRenewal struct {
 // would affect an application's connections or risk a failover. It returns when the host is done.
 func (c *Client) RenewHelpers(ctx context.Context) (HelperRenewal, error) {
 	return postWithoutTimeout[HelperRenewal](ctx, c, "v1/helpers/renew", struct{}{})
-}
-
-func (s *server) renewHelpers(r *http.Request) (any, error) {
-	if s.backend.HelperBackend == nil {
-		return HelperRenewal{}, nil
-	}
-	renewal, err := s.backend.RenewHelpers(r.Context())
-	if err != nil {
-		return nil, &Error{
-			Status:  http.StatusServiceUnavailable,
-			Message: "cannot replace the outdated helper containers: " + err.Error(),
-			Hint:    "check Docker on this host, and try again",
-		}
-	}
-	return renewal, nil
 }

@@ -1,12 +1,6 @@
 package api
 
-import (
-	"slices"
-
-	"github.com/supervisord/supervisord/internal/decide/plan"
-	"github.com/supervisord/supervisord/internal/decide/problems"
-	"github.com/supervisord/supervisord/internal/state"
-)
+import "github.com/supervisord/supervisord/internal/state"
 
 // PhaseLost is the phase that the API reports for an active instance on a lost
 // host. Such an instance holds data, so it is not replaced automatically.
@@ -27,28 +21,4 @@ type Recovery struct {
 	// this service mounts. Shared is set if other services' backups hold all of its data.
 	After  []string `json:"after,omitempty"`
 	Shared bool     `json:"shared,omitempty"`
-}
-
-func (v view) phaseOf(i state.Instance) state.Phase {
-	if i.Active() && v.OnLostHost(i) {
-		return PhaseLost
-	}
-	return i.Phase
-}
-
-// recovery returns nil unless the host with the data of a service is lost.
-func (v view) recovery(service string) *Recovery {
-	home, _ := v.Hosts.Get(v.HomeOf(v.Spec.Services[service]))
-	if !home.IsLost() {
-		return nil
-	}
-	unready := map[string]bool{}
-	for host, facts := range v.symptoms().Facts {
-		unready[host] = slices.ContainsFunc(facts.Checks, func(c problems.Check) bool { return c.Name == "recovery:"+service })
-	}
-	hosts, why := plan.RecoveryHosts(v.entire.For(service), service, unready)
-	return &Recovery{
-		From: home.Name, Hosts: append([]string{}, hosts...), Obstacle: v.about(service, why), Restorable: v.Recoverable(service),
-		After: v.RecoversAfter(service), Shared: v.RecoverableByOwners(service),
-	}
 }

@@ -63,58 +63,6 @@ func (v Volume) ShortName() string {
 	return v.Name
 }
 
-func volumesOf(c state.Cluster) Volumes {
-	all := Volumes{Volumes: []Volume{}}
-	for s := range c.Storage.Values() {
-		v := Volume{
-			Name: s.Source, Type: s.Type, Anonymous: s.Anonymous, Service: s.Service, Host: s.Host, Target: s.Target,
-			InUse: c.For(s.Service).InUse(s), Missing: s.Missing, Size: s.Size, Measured: s.Measured,
-		}
-		for b := range c.BackupsOf(s.Service) {
-			if !b.Unavailable() && c.CapturedBy(s, b.Began) {
-				v.Backup = b.ID
-				v.BackupAt = b.Began
-			}
-		}
-		all.Volumes = append(all.Volumes, v)
-	}
-	return all
-}
-
-// withCopies marks and adds the volumes of standbys, and adds the kept copies that the hosts report.
-func (all Volumes) withCopies(v view) Volumes {
-	for p := range v.Pairs.Values() {
-		of := func(host string) int {
-			return slices.IndexFunc(all.Volumes, func(o Volume) bool { return o.Service == p.Service && o.Host == host && o.Name == p.Origin.Source })
-		}
-		if at := of(p.Switch.From); at >= 0 && !all.Volumes[at].InUse && all.Volumes[at].Missing == "" {
-			all.Volumes[at].Role = "former_primary"
-		}
-		if p.Standby.Stage == "" || p.Standby.Stage == state.StandbyAssigned {
-			continue
-		}
-		if at := of(p.Standby.Host); at >= 0 && !all.Volumes[at].InUse {
-			all.Volumes[at].Role = "standby"
-		} else if primary := of(p.Primary); at < 0 && primary >= 0 {
-			o := all.Volumes[primary]
-			all.Volumes = append(all.Volumes, Volume{
-				Name: o.Name, Type: o.Type, Anonymous: o.Anonymous, Service: p.Service, Host: p.Standby.Host, Target: o.Target, Role: "standby",
-			})
-		}
-	}
-	for h := range v.Hosts.Values() {
-		for _, k := range v.local.Facts[h.Name].Disk.Kept {
-			// The rows so far are the ones of the selected projects.
-			if slices.ContainsFunc(all.Volumes, func(o Volume) bool { return o.Service == k.Service }) {
-				all.Volumes = append(all.Volumes, Volume{
-					Name: k.Volume, Type: "volume", Service: k.Service, Host: h.Name, Role: "kept", Size: k.Size, Measured: k.Measured,
-				})
-			}
-		}
-	}
-	return all
-}
-
 // Find returns the volume that a request names. It finds a standby's volume only by its host.
 func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 	var found Volume
@@ -137,36 +85,6 @@ func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 		return found, nil
 	}
 	return found, &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%s is recorded on %s", f.Name, strings.Join(hosts, " and ")), Hint: "choose one with --host"}
-}
-
-func (s *server) volumes(r *http.Request) (any, error) {
-	v := s.view(r)
-	return volumesOf(v.Cluster).withCopies(v), nil
-}
-
-func (s *server) forgetVolume(r *http.Request) (any, error) {
-	var body ForgetVolume
-	if err := readBody(r, &body); err != nil {
-		return nil, err
-	}
-	v, err := volumesOf(s.view(r).Cluster).Find(body)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.propose(r, state.ForgetStorage{Host: v.Host, Source: v.Name, By: body.By}); err != nil {
-		return nil, err
-	}
-	return s.volumes(r)
-}
-
-// unconfirmed returns the response to a change that needs a confirmation.
-func unconfirmed(e *state.UnconfirmedError) *Error {
-	hint := "if this is intended, repeat the command with " + e.Flags()
-	if e.Project != "" {
-		hint = "to run both projects, add --project with a new name; to replace " + e.Project +
-			", repeat the command with " + e.Flags()
-	}
-	return &Error{Status: http.StatusConflict, Message: e.Error(), Hint: "nothing was changed; " + hint}
 }
 
 // Volumes lists the storage that services use or have used.

@@ -3,8 +3,6 @@ package compat_test
 import (
 	"encoding/json"
 	"errors"
-	"log/slog"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -12,17 +10,13 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
-	"github.com/supervisord/supervisord/internal/server/apitest"
-	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/raftstore"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 var (
-	_ api.CertStore = api.Backend{}
-	_               = (*raftstore.Store).Tend
-	_               = raftstore.Steward{MaxVoters: 3}
+	_ = (*raftstore.Store).Tend
+	_ = raftstore.Steward{MaxVoters: 3}
 )
 
 func TestDeprecatedAutoscaleFields(t *testing.T) {
@@ -53,36 +47,6 @@ func TestDeprecatedAutoscaleFields(t *testing.T) {
 	data, err := json.Marshal(p)
 	if err := errors.Join(err, json.Unmarshal(data, &decoded)); err != nil || decoded.Bands[autoscale.CPU] != p.CPU {
 		t.Errorf("the policy is encoded as %s, %v", data, err)
-	}
-}
-
-func TestDeprecatedClient(t *testing.T) {
-	b := apitest.Example()
-	b.Must(state.OpenCluster{Authority: state.Authority{Cert: "cert", Key: "key"}})
-	h, err := api.Handler(b.API(), api.Options{Log: slog.New(slog.DiscardHandler), Now: b.Now, Trusted: true})
-	must(t, err)
-	server := httptest.NewServer(h)
-	defer server.Close()
-	c, err := api.NewClient(api.Target{URL: server.URL})
-	must(t, err)
-	defer c.Close()
-
-	_, err = c.CreateToken(t.Context(), time.Hour)
-	must(t, err)
-	tokens, err := c.Tokens(t.Context())
-	if err != nil || len(tokens.Tokens) != 1 {
-		t.Fatalf("tokens %+v, %v", tokens, err)
-	}
-	if tokens, err = c.RevokeToken(t.Context(), tokens.Tokens[0].ID); err != nil || len(tokens.Tokens) != 0 {
-		t.Errorf("tokens after revoking: %+v, %v", tokens, err)
-	}
-
-	service, err := c.Service(t.Context(), "backend")
-	must(t, err)
-	why, err := c.Decision(t.Context(), "backend")
-	must(t, err)
-	if service.Policy.CPU.Above == 0 || service.Instances[0].Sample.CPU == 0 || why.Latest.CPU == (autoscale.Measure{}) {
-		t.Errorf("policy %+v, sample %+v, decision %+v", service.Policy, service.Instances[0].Sample, why.Latest)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/cluster/session"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
@@ -50,8 +51,8 @@ type Backend struct {
 }
 
 // API returns b in the form that api.Handler accepts.
-func (b *Backend) API() api.Backend {
-	return api.Backend{
+func (b *Backend) API() server.Backend {
+	return server.Backend{
 		ClusterBackend: b, HostBackend: b, InstanceBackend: b, ReleaseBackend: b,
 		AdoptionBackend: b, TaskBackend: b, CertBackend: b, TokenBackend: b, CacheBackend: b, HistoryBackend: b, NotifyBackend: b,
 		ReadinessBackend: b, PreviewBackend: b, ProjectBackend: b, MigrationBackend: migrations{},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
@@ -47,7 +48,7 @@ func (b *Backend) AddProject(name string, o state.ProjectOptions) {
 
 // DeployerFor implements api.ProjectBackend. A new project starts from ProjectSpec. A restricted
 // deploy rejects a text that contains "privileged".
-func (b *Backend) DeployerFor(target state.DeployTarget) api.Deployer { return deployer{b, target} }
+func (b *Backend) DeployerFor(target state.DeployTarget) server.Deployer { return deployer{b, target} }
 
 type deployer struct {
 	*Backend

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/auth"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 // Options configures the listeners.
@@ -81,7 +81,7 @@ func Open(o Options) (*Listeners, error) {
 	if err := share(o.Socket, o.SocketGroup); err != nil {
 		return nil, errors.Join(fmt.Errorf("API socket (--socket-group): %w", err), l.unix.Close())
 	}
-	l.unix = api.Bounded(l.unix)
+	l.unix = server.Bounded(l.unix)
 	if l.Challenge, err = net.Listen("tcp", o.Challenge); err != nil {
 		return nil, errors.Join(fmt.Errorf("ACME challenge address (--nginx-challenge): %w", err), l.unix.Close())
 	}
@@ -92,7 +92,7 @@ func Open(o Options) (*Listeners, error) {
 	if l.tcp, err = net.Listen("tcp", o.Address); err != nil {
 		return nil, errors.Join(fmt.Errorf("API address (--listen): %w", err), l.unix.Close(), l.Challenge.Close())
 	}
-	l.tcp = api.Bounded(l.tcp)
+	l.tcp = server.Bounded(l.tcp)
 	var get func(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	switch {
 	case o.TLSCert != "":
@@ -218,21 +218,21 @@ func (l *Listeners) URL() string {
 }
 
 // Serve serves the API on all listeners until ctx is canceled.
-func (l *Listeners) Serve(ctx context.Context, b api.Backend) error {
+func (l *Listeners) Serve(ctx context.Context, b server.Backend) error {
 	g, ctx := errgroup.WithContext(ctx)
 	log := l.options.Log.With("part", "api")
 	var signIns auth.SignInDesk
 	trail := auth.NewTrail(b, log)
-	one := func(on net.Listener, opts api.Options) {
+	one := func(on net.Listener, opts server.Options) {
 		opts.Log, opts.Stopping, opts.SignIns, opts.Page, opts.Now = log, ctx.Done(), &signIns, l.URL(), l.options.Now
 		g.Go(func() error {
 			opts.CombinedMetrics = l.options.CombinedMetrics
 			opts.Audit = trail
-			h, err := api.Handler(b, opts)
+			h, err := server.Handler(b, opts)
 			if err != nil {
 				return fmt.Errorf("API on %s: %w", on.Addr(), err)
 			}
-			return api.Serve(ctx, on, h, log)
+			return server.Serve(ctx, on, h, log)
 		})
 	}
 	names := make([]string, len(l.options.Names))
@@ -253,9 +253,9 @@ func (l *Listeners) Serve(ctx context.Context, b api.Backend) error {
 		trail.Run(ctx)
 		return nil
 	})
-	one(l.unix, api.Options{Trusted: true, IdentifyUsers: true})
+	one(l.unix, server.Options{Trusted: true, IdentifyUsers: true})
 	if l.tcp != nil {
-		one(l.tcp, api.Options{Token: l.options.Token, RequireToken: l.options.RequireToken, Hosts: names})
+		one(l.tcp, server.Options{Token: l.options.Token, RequireToken: l.options.RequireToken, Hosts: names})
 	}
 	return g.Wait()
 }

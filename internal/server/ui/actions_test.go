@@ -3,10 +3,10 @@ package ui_test
 import (
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/testkit/browsertest"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 func TestSignInHoldsAcrossTabsAndFollowsRoles(t *testing.T) {
@@ -38,7 +38,7 @@ func TestSignInHoldsAcrossTabsAndFollowsRoles(t *testing.T) {
 }
 
 func TestRequiredTokenLocksTheWebUI(t *testing.T) {
-	d := serve(t, apitest.Example(), "", func(o *api.Options) { o.Token, o.RequireToken = "right", true })
+	d := serve(t, apitest.Example(), "", func(o *server.Options) { o.Token, o.RequireToken = "right", true })
 	tab := browsertest.Open(t, d.url)
 	tab.Click("main", "Sign in")
 	tab.Fill("dialog input", "wrong")

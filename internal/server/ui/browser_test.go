@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/server/auth"
 	"github.com/supervisord/supervisord/internal/state"
@@ -26,14 +27,14 @@ type daemon struct {
 }
 
 // serve serves the web UI under a path prefix, as a remote browser sees it behind a proxy.
-func serve(t *testing.T, b *apitest.Backend, prefix string, change ...func(*api.Options)) daemon {
+func serve(t *testing.T, b *apitest.Backend, prefix string, change ...func(*server.Options)) daemon {
 	t.Helper()
 	stopping := make(chan struct{})
-	o := api.Options{Log: slog.New(slog.DiscardHandler), Now: b.Now, Heartbeat: 200 * time.Millisecond, SignIns: &auth.SignInDesk{}, Stopping: stopping}
+	o := server.Options{Log: slog.New(slog.DiscardHandler), Now: b.Now, Heartbeat: 200 * time.Millisecond, SignIns: &auth.SignInDesk{}, Stopping: stopping}
 	for _, c := range change {
 		c(&o)
 	}
-	h, err := api.Handler(b.API(), o)
+	h, err := server.Handler(b.API(), o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,6 @@
+// Package ui contains the web UI: static files embedded unmodified, and the
+// handler that serves them. It has no access to the cluster; the web UI queries
+// the API like any other client.
 package ui
 
 import (
@@ -6,10 +9,6 @@ import (
 	"net/http"
 	"strings"
 )
-
-// This file contains the web UI: static files embedded unmodified, and the
-// handler that serves them. It has no access to the cluster; the web UI queries
-// the API like any other client.
 
 //go:embed files
 var files embed.FS

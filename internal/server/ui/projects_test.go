@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/testkit/browsertest"
@@ -54,7 +55,7 @@ func TestProjectSwitcher(t *testing.T) {
 }
 
 func TestProjectTokenOpensItsProject(t *testing.T) {
-	d := serve(t, apitest.Example(), "", func(o *api.Options) { o.Token, o.RequireToken = "the-admin-token", true })
+	d := serve(t, apitest.Example(), "", func(o *server.Options) { o.Token, o.RequireToken = "the-admin-token", true })
 	d.AddProject("pr-1", state.ProjectOptions{})
 	d.AddProject("staging", state.ProjectOptions{})
 	client, err := api.NewClient(api.Target{URL: d.url, Token: "the-admin-token"})

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -79,17 +80,17 @@ func serveLostHost(t *testing.T, b recoveringBackend) string {
 }
 
 // serveTasks serves a cluster with custom tasks, and returns the socket.
-func serveTasks(t *testing.T, b *apitest.Backend, tasks api.TaskBackend) string {
+func serveTasks(t *testing.T, b *apitest.Backend, tasks server.TaskBackend) string {
 	backend, log := b.API(), slog.New(slog.DiscardHandler)
 	backend.TaskBackend = tasks
 	socket := filepath.Join(t.TempDir(), "s")
-	handler, err := api.Handler(backend, api.Options{Trusted: true, Log: log, Now: b.Now})
+	handler, err := server.Handler(backend, server.Options{Trusted: true, Log: log, Now: b.Now})
 	l, listenErr := net.Listen("unix", socket)
 	if err := errors.Join(err, listenErr); err != nil {
 		t.Fatal(err)
 	}
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = api.Serve(t.Context(), l, handler, log) })
+	serving.Go(func() { _ = server.Serve(t.Context(), l, handler, log) })
 	t.Cleanup(serving.Wait)
 	return socket
 }

@@ -15,9 +15,9 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/base/imagestream"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 // forgetfulHost claims to have an image's first layer, and then rejects an upload without it.
@@ -65,7 +65,7 @@ func TestUploadChecksThePlatformAndFallsBackToAllLayers(t *testing.T) {
 	example, host := apitest.Example(), &forgetfulHost{}
 	backend := example.API()
 	backend.UploadBackend = host
-	h, err := api.Handler(backend, api.Options{Log: slog.New(slog.DiscardHandler), Now: example.Now, Trusted: true})
+	h, err := server.Handler(backend, server.Options{Log: slog.New(slog.DiscardHandler), Now: example.Now, Trusted: true})
 	if err != nil {
 		t.Fatal(err)
 	}

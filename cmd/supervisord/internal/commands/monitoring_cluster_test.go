@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
@@ -59,7 +60,7 @@ func TestPrometheusScrapesACluster(t *testing.T) {
 		b := apitest.Example()
 		b.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30})
 		b.SetLocal(func(l *api.Local) { l.Host = h.Name })
-		handler, err := api.Handler(b.API(), api.Options{Log: slog.New(slog.DiscardHandler), Now: b.Now, Trusted: true})
+		handler, err := server.Handler(b.API(), server.Options{Log: slog.New(slog.DiscardHandler), Now: b.Now, Trusted: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
@@ -107,23 +108,23 @@ func (d *fakeDaemon) start(tcp net.Listener) error {
 	d.stop = stop
 	d.mu.Unlock()
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	one := func(l net.Listener, o api.Options) error {
+	one := func(l net.Listener, o server.Options) error {
 		o.Log, o.Now, o.Stopping = log, d.backend.Now, ctx.Done()
-		h, err := api.Handler(d.backend.API(), o)
+		h, err := server.Handler(d.backend.API(), o)
 		if err != nil {
 			return err
 		}
 		d.serving.Go(func() {
-			err := api.Serve(ctx, l, h, log)
+			err := server.Serve(ctx, l, h, log)
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			d.errs = append(d.errs, err)
 		})
 		return nil
 	}
-	err = one(unix, api.Options{Trusted: true, Page: "http://127.0.0.1:9370/"})
+	err = one(unix, server.Options{Trusted: true, Page: "http://127.0.0.1:9370/"})
 	if tcp != nil {
-		err = errors.Join(err, one(tcp, api.Options{Token: "the-right-token"}))
+		err = errors.Join(err, one(tcp, server.Options{Token: "the-right-token"}))
 	}
 	return err
 }

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 // apiDocument holds the parts of the OpenAPI document that the reference shows.
@@ -65,7 +65,7 @@ without ` + "`--require-token` and `--allow-host`" + `. *none* never needs a tok
 
 // apiPage returns docs/reference/api.md.
 func apiPage(t *testing.T) string {
-	h, err := api.Handler(apitest.New().API(), api.Options{Log: slog.New(slog.DiscardHandler), Trusted: true})
+	h, err := server.Handler(apitest.New().API(), server.Options{Log: slog.New(slog.DiscardHandler), Trusted: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,8 +17,8 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/project/compose"
+	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 const root = "../../../.."
@@ -144,7 +144,7 @@ func metrics(t *testing.T) (entries []string) {
 	}
 	backend := apitest.Example()
 	backend.Certify()
-	h, err := api.Handler(backend.API(), api.Options{Log: slog.New(slog.DiscardHandler), Now: backend.Now, Trusted: true})
+	h, err := server.Handler(backend.API(), server.Options{Log: slog.New(slog.DiscardHandler), Now: backend.Now, Trusted: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,2 @@
+// Package disks measures the storage of one host, and predicts when its disk will be full.
+package disks

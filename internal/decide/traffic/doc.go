@@ -1,0 +1,2 @@
+// Package traffic sums up requests: by service, by route and by client.
+package traffic
