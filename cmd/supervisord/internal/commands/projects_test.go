@@ -3,18 +3,13 @@ package commands
 import (
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // cmdProject changes a side project of the fake daemon: project ACTION NAME
@@ -70,30 +65,5 @@ func TestProjectCommandsLeaveOlderDaemonAlone(t *testing.T) {
 		if code != 4 || !strings.Contains(out.String(), "does not support side projects") {
 			t.Errorf("%s: exit code %d: %s", line, code, &out)
 		}
-	}
-}
-
-func TestSideBuildSetsOnlyItsUniqueTag(t *testing.T) {
-	testenv.CI(t)
-	file := filepath.Join(t.TempDir(), "compose.yml")
-	text := `services:
-  Web_:
-    image: supervisord-test-side:1
-    build: {tags: ["supervisord-test-side:2"], dockerfile_inline: "FROM scratch\nLABEL test=side-build"}`
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	options := compose.Options{Side: compose.Side{Name: "test-side"}}
-	images, err := buildAll(t.Context(), buildOptions{File: file, Options: options, Tell: func(string, string) {}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	name := images["Web_"]
-	tags, err := exec.Command("docker", "image", "inspect", "--format", "{{.RepoTags}}", name).Output()
-	if err != nil || !strings.HasPrefix(name, "test-side.web:latest-") || string(tags) != "["+name+"]\n" {
-		t.Errorf("%s has the tags %s: %v", name, tags, err)
-	}
-	if out, err := exec.Command("docker", "rmi", name).CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
 	}
 }

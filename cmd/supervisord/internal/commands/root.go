@@ -8,6 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands/data"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands/deploy"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands/hosts"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands/operate"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 )
 
@@ -56,21 +60,32 @@ const mainGroups = 2
 
 // groups returns the commands in the order of the help. Cobra's own groups would sort them by name.
 func groups(e cli.Env) []group {
-	hosts := Hosts(e)
-	hosts.AddCommand(maintain(e), Drain(e), Resume(e), Remove(e), rehearsePool(e), Certificates(e))
+	hostsCommand := hosts.Hosts(e)
+	hostsCommand.AddCommand(
+		hosts.Maintain(e), hosts.Drain(e), hosts.Resume(e), hosts.Remove(e), hosts.RehearsePool(e), hosts.Certificates(e))
+	type list = []*cobra.Command
 	return []group{
-		{"Get started", []*cobra.Command{setupCommand(e), NewCompose(e), Validate(e), Up(e), Demo(e)}},
-		{"Every day", []*cobra.Command{Status(e), Logs(e), Deploy(e), Rollback(e), Scale(e), Why(e), Page(e)}},
-		{"Instances", []*cobra.Command{Ps(e), Exec(e), runOnceCommand(e), Copy(e)}},
-		{"Services", []*cobra.Command{Restart(e), Stop(e), Start(e), Down(e), RunJob(e), Certs(e), Cache(e), projectsCommand(e)}},
-		{"Releases", []*cobra.Command{Revisions(e), Canary(e), Promote(e), Abort(e)}},
-		{"Autoscaling", []*cobra.Command{Recommend(e), Plan(e), Replay(e)}},
-		{"Data", []*cobra.Command{Backup(e), Data(e), cancelCommand(e), Volumes(e), Databases(e)}},
-		{"Monitoring", []*cobra.Command{Top(e), Events(e), Alerts(e), Silence(e), Notify(e), Monitoring(e)}},
-		{"Hosts", []*cobra.Command{hosts, Install(e), Init(e), Join(e), Token(e), Leave(e), Recover(e), Run(e), Relay(e), Mirror(e),
-			volumeTool(e), filterPorts()}},
-		{"Access", []*cobra.Command{contextCommand(e), apiTokenCommand(e), whoamiCommand(e), auditCommand(e), dialStdio(e)}},
-		{"More", []*cobra.Command{Adopt(e), Export(e), version(e)}},
+		{"Get started", list{hosts.Setup(e), deploy.NewCompose(e), deploy.Validate(e), deploy.Up(e), Demo(e)}},
+		{"Every day", list{
+			operate.Status(e), operate.Logs(e), deploy.Deploy(e), deploy.Rollback(e), operate.Scale(e), operate.Why(e), operate.Page(e),
+		}},
+		{"Instances", list{operate.Ps(e), operate.Exec(e), operate.RunOnce(e), operate.Copy(e)}},
+		{"Services", list{
+			operate.Restart(e), operate.Stop(e), operate.Start(e), deploy.Down(e), operate.RunJob(e), operate.Certs(e), operate.Cache(e),
+			deploy.Projects(e),
+		}},
+		{"Releases", list{deploy.Revisions(e), deploy.Canary(e), deploy.Promote(e), deploy.Abort(e)}},
+		{"Autoscaling", list{operate.Recommend(e), operate.Plan(e), operate.Replay(e)}},
+		{"Data", list{data.Backup(e), data.Data(e), data.Cancel(e), data.Volumes(e), data.Databases(e)}},
+		{"Monitoring", list{
+			operate.Top(e), operate.Events(e), operate.Alerts(e), operate.Silence(e), operate.Notify(e), operate.Monitoring(e),
+		}},
+		{"Hosts", list{
+			hostsCommand, hosts.Install(e), hosts.Init(e), hosts.Join(e), hosts.Token(e), hosts.Leave(e), hosts.Recover(e), hosts.Run(e),
+			hosts.Relay(e), data.Mirror(e), data.VolumeTool(e), hosts.FilterPorts(),
+		}},
+		{"Access", list{operate.Context(e), operate.APIToken(e), operate.Whoami(e), operate.Audit(e), operate.DialStdio(e)}},
+		{"More", list{deploy.Adopt(e), deploy.Export(e), version(e)}},
 	}
 }
 
@@ -99,10 +114,10 @@ the topics commands, flags and exit-codes.
 			if err := e.SelectProject(cmd); err != nil {
 				return err
 			}
-			if err := checkRunsHere(e, cmd); err != nil {
+			if err := operate.CheckRunsHere(e, cmd); err != nil {
 				return err
 			}
-			implyContext(e, cmd)
+			operate.ImplyContext(e, cmd)
 			return e.FillDeprecated(cmd)
 		},
 	}
@@ -117,7 +132,7 @@ the topics commands, flags and exit-codes.
 		root.AddCommand(g.commands...)
 	}
 	addCompletion(e, root, &all[len(all)-1])
-	mergeRepeatedFiles(root)
+	deploy.MergeRepeatedFiles(root)
 	cli.NameVariables(root)
 	addHelp(root, all)
 	return root

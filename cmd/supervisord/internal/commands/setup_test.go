@@ -1,23 +1,21 @@
 package commands
 
 import (
-	"context"
 	"errors"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/remote"
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/setup"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
-	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 // onLaptop runs a command alongside a compose file, on a machine with the contexts default and staging.
 // Its fake ssh reports "HOST is down".
 func onLaptop(t *testing.T, header, args string) (code int, output string) {
 	t.Helper()
-	if installed() || exists("/run/supervisord") {
+	if cli.Installed() || cli.Exists("/run/supervisord") {
 		testenv.Inapplicable(t, "this machine is a host")
 	}
 	dir := t.TempDir()
@@ -29,7 +27,7 @@ func onLaptop(t *testing.T, header, args string) (code int, output string) {
 	}}
 	if err := errors.Join(
 		os.WriteFile("ssh", []byte(ssh), 0o755),
-		os.WriteFile(defaultFile, []byte(header+"\nname: shop\nservices: {web: {image: 'web:1'}}\n"), 0o644),
+		os.WriteFile(cli.DefaultFile, []byte(header+"\nname: shop\nservices: {web: {image: 'web:1'}}\n"), 0o644),
 		os.WriteFile("staging.yml", []byte("x-context: staging\nname: shop\nservices: {web: {image: 'web:1'}}\n"), 0o644),
 		contexts.Write(dir+"/supervisord/contexts.json"),
 	); err != nil {
@@ -86,43 +84,5 @@ func TestImpliedContextOfALostClusterDoesNotHideBackups(t *testing.T) {
 	}
 	if code, out := onLaptop(t, "", list+" --context default"); code == 0 || !strings.Contains(out, "web1 is down") {
 		t.Errorf("with a selected context, exit code %d: %s", code, out)
-	}
-}
-
-func TestSetupKeepsAContextOnItsCluster(t *testing.T) {
-	for name, c := range map[string]struct {
-		listed, cluster string
-		unlisted        int
-		want            string
-	}{
-		"added host":      {"a b c", "c1", 0, "a b c"},
-		"one host first":  {"b", "c1", 1, "b a"},
-		"removed host":    {"b", "c1", 0, "b"},
-		"rebuilt cluster": {"a b", "", 0, "a b"},
-		"only a new host": {"c", "", 0, "rejected"},
-		"another cluster": {"a", "c2", 0, "rejected"},
-	} {
-		plan := &setup.Plan{Unlisted: make([]api.Host, c.unlisted)}
-		for url := range strings.FieldsSeq(c.listed) {
-			plan.Hosts = append(plan.Hosts, &setup.Host{URL: url, Facts: setup.Facts{Cluster: c.cluster, Status: &api.Status{}}})
-		}
-		plan.First = plan.Hosts[0]
-		next, err := contextAfter(plan, remote.Context{Name: "prod", Hosts: []string{"a", "b"}, Cluster: "c1"})
-		got := strings.Join(next.Hosts, " ")
-		if err != nil {
-			got = "rejected"
-		}
-		if got != c.want {
-			t.Errorf("%s: %s, want %s: %v", name, got, c.want, err)
-		}
-	}
-}
-
-func TestSetupPasswordCanBeCorrectedAndCanceled(t *testing.T) {
-	if password, err := readPassword(strings.NewReader("pä sx\x7fs\r")); err != nil || password != "pä ss" {
-		t.Errorf("password %q: %v", password, err)
-	}
-	if _, err := readPassword(strings.NewReader("pa\x03ss\r")); !errors.Is(err, context.Canceled) {
-		t.Errorf("after Ctrl-C: %v", err)
 	}
 }

@@ -24,19 +24,6 @@ func FindProject(ctx context.Context, client *api.Client, name string) (p api.Pr
 	return api.Project{Name: name, State: api.ProjectRemoved}, false, err
 }
 
-// RemovalStatus describes a project whose removal has started.
-func RemovalStatus(p api.Project) string {
-	switch {
-	case p.State == api.ProjectRemoving:
-		return fmt.Sprintf("the removal of %s is waiting for %s", p.Name, strings.Join(p.WaitingFor, ", "))
-	case p.State != api.ProjectRemoved:
-		return p.Name + " was removed, and has been deployed again"
-	case p.Revision > 0:
-		return p.Name + " is removed, except for its volumes or backups"
-	}
-	return p.Name + " is removed"
-}
-
 // RemoveProject removes a side project if it exists, and waits for the hosts.
 func (w *Watch) RemoveProject(ctx context.Context, client *api.Client, name string, volumes bool) error {
 	if err := state.CheckProjectName(name); err != nil {
@@ -58,7 +45,7 @@ func (w *Watch) RemoveProject(ctx context.Context, client *api.Client, name stri
 	case missing:
 		w.Screen().Printf("nothing to remove: project %s does not exist\n", name)
 	default:
-		w.Screen().Printf("%s\n", RemovalStatus(p))
+		w.Screen().Printf("%s\n", cli.RemovalStatus(p))
 	}
 	return nil
 }
@@ -67,7 +54,7 @@ func (w *Watch) awaitRemoval(ctx context.Context, client *api.Client, p api.Proj
 	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
 	defer cancel()
 	for printed := ""; p.State == api.ProjectRemoving; {
-		if text := RemovalStatus(p); text != printed {
+		if text := cli.RemovalStatus(p); text != printed {
 			printed = text
 			fmt.Fprintln(w.Err, text)
 		}

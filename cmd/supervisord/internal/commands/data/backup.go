@@ -1,0 +1,118 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
+	"github.com/supervisord/supervisord/supervisor/api"
+)
+
+// Backup returns the backup command.
+func Backup(e cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "backup",
+		Short: "Take, list, verify and restore backups of databases and volumes",
+		Example: `  supervisord backup list
+  supervisord backup now db
+  supervisord backup restore db-20261126-030000-123`,
+		Args: cli.Subcommand,
+		RunE: e.NeedsSubcommand,
+	}
+	c.AddCommand(now(e), list(e), verify(e), restore(e), key(e), acknowledgeDrop(e), prune(e), reconcileBackups(e))
+	return c
+}
+
+// taskStarter starts the task of a command with one argument.
+type taskStarter func(context.Context, *api.Client, string) (api.TaskAnswer, error)
+
+// task configures c to start a task and follow it until it finishes.
+func task(w *progress.Task, c *cobra.Command, begin taskStarter) *cobra.Command {
+	return taskThen(w, c, begin, func(context.Context, *api.Client, api.TaskAnswer) error { return nil })
+}
+
+// taskThen is like task but calls then after the task finishes, unless --detach
+// or --json is set.
+func taskThen(w *progress.Task, c *cobra.Command, begin taskStarter, then func(context.Context, *api.Client, api.TaskAnswer) error) *cobra.Command {
+	w.Register(c)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		return w.WithClient(func(client *api.Client) error {
+			begun, err := w.Begin(cmd.Context(), func() (api.TaskAnswer, error) { return begin(cmd.Context(), client.WithoutWaiting(), args[0]) })
+			if err != nil {
+				return err
+			}
+			if err := w.Follow(cmd.Context(), client, begun); err != nil || w.Detach || w.JSON {
+				return err
+			}
+			return then(cmd.Context(), client, begun)
+		})
+	}
+	return c
+}
+
+func now(e cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:               "now SERVICE",
+		Short:             "Take a backup now and wait for the result",
+		Example:           "  supervisord backup now db",
+		Args:              cli.Want("SERVICE"),
+		ValidArgsFunction: cli.Names(e, cli.Services),
+	}
+	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, service string) (api.TaskAnswer, error) {
+		begun, err := client.BackUp(ctx, api.BackupNow{Service: service, By: e.User()})
+		return begun, cli.AboutService(ctx, client, service, err)
+	})
+}
+
+func verify(e cli.Env) *cobra.Command {
+	var at string
+	c := &cobra.Command{
+		Use:   "verify ID",
+		Short: "Check that a backup can be restored",
+		Long: `verify runs a restore test: it restores the backup into a temporary container
+that uses the same image and has no network, then compares the tables and rows
+with what was dumped. All other copies of the backup are checked against their
+checksums.
+
+With --at, name a service instead of a backup. The test checks the service's
+continuous backup for gaps, and replays it up to that time.`,
+		Example: `  supervisord backup verify db-20261126-030000-123
+  supervisord backup verify db --at latest`,
+		Args:              cli.Want("ID"),
+		ValidArgsFunction: cli.Names(e, ids),
+	}
+	c.Flags().StringVar(&at, "at", "", "test a continuous backup up to "+atUsage)
+	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
+		if c.Flags().Changed("at") {
+			return verifyPoint(ctx, e, client, e.Qualify(id), at)
+		}
+		return client.VerifyBackup(ctx, id, api.BackupUse{By: e.User()})
+	})
+}
+
+func find(ctx context.Context, client *api.Client, id string) (api.Backup, error) {
+	all, err := client.Backups(ctx, "")
+	if err != nil {
+		return api.Backup{}, err
+	}
+	for _, b := range all.Backups {
+		if b.ID == id {
+			return b, nil
+		}
+	}
+	return api.Backup{}, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("backup %q not found", id), Hint: "supervisord backup list shows all backups"}
+}
+
+// ids returns the backup IDs for shell completion.
+func ids(ctx context.Context, client *api.Client) ([]string, error) {
+	all, err := client.Backups(ctx, "")
+	var names []string
+	for _, b := range all.Backups {
+		names = append(names, cobra.CompletionWithDesc(b.ID, b.Service))
+	}
+	return names, err
+}
