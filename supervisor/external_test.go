@@ -120,7 +120,7 @@ func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 	}
 	// The first backup gets a restore test immediately.
 	eventually(t, "the drill in a container", func() string {
-		return h.hasEvent(state.EventDrillPassed, fmt.Sprintf("%s passed its restore test: 1 table with %s rows", first.Backup, all))
+		return h.hasEvent(state.EventRestoreTestPassed, fmt.Sprintf("%s passed its restore test: 1 table with %s rows", first.Backup, all))
 	})
 	if left, err := containers.Scratches(t.Context()); err != nil || len(left) > 0 {
 		t.Errorf("containers of the drill are left: %v, %v", left, err)
@@ -163,7 +163,7 @@ func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 	t.Run("replaced by somebody who can write to the target", func(t *testing.T) {
 		taken := order(exchange.TaskOrder{Kind: state.TaskBackup, Service: "shop"})
 		forged := s.forge(t, h, taken.Backup)
-		for _, kind := range []state.TaskKind{state.TaskDrill, state.TaskRestore} {
+		for _, kind := range []state.TaskKind{state.TaskRestoreTest, state.TaskRestore} {
 			r := order(exchange.TaskOrder{Kind: kind, Backup: taken.Backup, RestoreOptions: state.RestoreOptions{Trust: kind == state.TaskRestore}})
 			if !strings.Contains(r.Error, "or was replaced") {
 				t.Errorf("%s: error %q", kind, r.Error)
@@ -229,7 +229,7 @@ func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 		c := h.state()
 		db.Login.Image, s.spec.Hash = dbtest.Image(t), "2" // this image needs an explicit command
 		propose(t, h, state.SetSpec{Spec: s.spec, Base: c.Spec.Revision, Host: "a"})
-		if r := order(exchange.TaskOrder{Kind: state.TaskDrill, Backup: first.Backup}); !strings.Contains(r.Error, "exited before its database was ready") || !strings.Contains(r.Error, "exit code 0") {
+		if r := order(exchange.TaskOrder{Kind: state.TaskRestoreTest, Backup: first.Backup}); !strings.Contains(r.Error, "exited before its database was ready") || !strings.Contains(r.Error, "exit code 0") {
 			t.Errorf("error %q", r.Error)
 		}
 	})
@@ -238,12 +238,12 @@ func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 		db.Login.Image, s.spec.Hash = "", "3"
 		propose(t, h, state.SetSpec{Spec: s.spec, Base: c.Spec.Revision, Host: "a"})
 		const want = "set verify_image"
-		if _, err := orders.BeginTask(t.Context(), exchange.TaskOrder{Kind: state.TaskDrill, Backup: first.Backup, By: "ops"}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := orders.BeginTask(t.Context(), exchange.TaskOrder{Kind: state.TaskRestoreTest, Backup: first.Backup, By: "ops"}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a drill on demand: %v, want %q", err, want)
 		}
 		// A scheduled restore test detects the problem on its host.
-		propose(t, h, state.BeginTask{Kind: state.TaskDrill, Service: "shop", Backup: first.Backup, Host: "a", By: "schedule"})
-		eventually(t, "a drill that is due", func() string { return h.hasEvent(state.EventDrillFailed, want) })
+		propose(t, h, state.BeginTask{Kind: state.TaskRestoreTest, Service: "shop", Backup: first.Backup, Host: "a", By: "schedule"})
+		eventually(t, "a drill that is due", func() string { return h.hasEvent(state.EventRestoreTestFailed, want) })
 		if r, _ := h.state().FindBackup(first.Backup); r.Damaged != "" {
 			t.Errorf("the backup is no worse for it: %q", r.Damaged)
 		}

@@ -12,16 +12,16 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-func (s *server) takeoverNow() api.Takeover {
+func (s *server) adoptionsNow() api.Adoptions {
 	c, _ := s.backend.Current()
-	t := api.Takeover{Project: c.Spec.Project, Takeovers: []state.Takeover{}, LastEvent: c.LastEvent}
-	for one := range c.Takeovers.Values() {
-		t.Takeovers = append(t.Takeovers, one)
+	t := api.Adoptions{Project: c.Spec.Project, Adoptions: []state.ServiceAdoption{}, LastEvent: c.LastEvent}
+	for one := range c.Adoptions.Values() {
+		t.Adoptions = append(t.Adoptions, one)
 	}
 	return t
 }
 
-func (s *server) takeover(r *http.Request) (any, error) {
+func (s *server) adoption(r *http.Request) (any, error) {
 	named := map[string]string{}
 	for _, text := range r.URL.Query()["container"] {
 		name, service, ok := strings.Cut(text, "=")
@@ -30,7 +30,7 @@ func (s *server) takeover(r *http.Request) (any, error) {
 		}
 		named[name] = service
 	}
-	out := s.takeoverNow()
+	out := s.adoptionsNow()
 	var err error
 	out.Candidates, err = s.candidates(r, named)
 	return out, err
@@ -117,7 +117,7 @@ func (s *server) adopt(r *http.Request) (any, error) {
 	if all, err = requestedCandidates(body, all); err != nil {
 		return nil, err
 	}
-	out := s.takeoverNow()
+	out := s.adoptionsNow()
 	by := adoptions(all, body.By)
 	var cmds []state.Command
 	for _, service := range slices.Sorted(maps.Keys(by)) {
@@ -130,7 +130,7 @@ func (s *server) adopt(r *http.Request) (any, error) {
 	if err := s.backend.Propose(r.Context(), cmds...); err != nil {
 		return nil, notCommitted(err)
 	}
-	out.Candidates, out.Takeovers = all, s.takeoverNow().Takeovers
+	out.Candidates, out.Adoptions = all, s.adoptionsNow().Adoptions
 	return out, nil
 }
 
@@ -189,7 +189,7 @@ func (s *server) decide(command func(api.Decide) state.Command) func(*http.Reque
 			return nil, err
 		}
 		cmd := command(body)
-		out := s.takeoverNow()
+		out := s.adoptionsNow()
 		if _, replaces := cmd.(state.FinishAdoption); replaces {
 			// Pull first, so that a stopped container's replacement does not
 			// wait for its image.
@@ -201,7 +201,7 @@ func (s *server) decide(command func(api.Decide) state.Command) func(*http.Reque
 		if err := s.propose(r, cmd); err != nil {
 			return nil, err
 		}
-		out.Takeovers = s.takeoverNow().Takeovers
+		out.Adoptions = s.adoptionsNow().Adoptions
 		return out, nil
 	}
 }

@@ -20,7 +20,7 @@ func (v view) backupOf(r state.BackupRecord) api.Backup {
 	}
 	// The results are ordered from oldest to newest.
 	for result := range v.TaskResults.Values() {
-		if result.Kind == state.TaskDrill && result.Backup == r.ID {
+		if result.Kind == state.TaskRestoreTest && result.Backup == r.ID {
 			b.TestError = result.Error
 		}
 	}
@@ -42,8 +42,8 @@ func (v view) backupStatus(name string) *api.BackupStatus {
 	line, _ := v.BackupLines.Get(name)
 	archive, _ := v.Archives.Get(name)
 	out := &api.BackupStatus{
-		Service: name, Next: line.Next, NextDrill: line.VerifyNext, Runs: line.Runs, Failed: line.Failed,
-		Failures: v.streak(name, line.Backup), DrillFailures: v.streak(name, line.Drill),
+		Service: name, Next: line.Next, NextRestoreTest: line.VerifyNext, Runs: line.Runs, Failed: line.Failed,
+		Failures: v.streak(name, line.Backup), RestoreTestFailures: v.streak(name, line.RestoreTest),
 		PruneFailures: cmp.Or(v.streak(name, line.Prune), v.streak(name, archive.Prune)), Removing: removing(archive),
 	}
 	for r := range v.BackupsOf(name) {
@@ -65,7 +65,7 @@ func (v view) backupStatus(name string) *api.BackupStatus {
 	}
 	if out.Continuous = v.continuousBackup(name); b == nil {
 		out.Next = time.Time{}
-		out.NextDrill = time.Time{}
+		out.NextRestoreTest = time.Time{}
 		if out.Count == 0 && out.Continuous == nil {
 			return nil
 		}
@@ -201,12 +201,12 @@ func (m metrics) backups() {
 		m.counter("backup_runs_total", "Finished backups of a service, successful or not.", float64(b.Runs), l...)
 		m.counter("backup_failures_total", "Failed backups of a service.", float64(b.Failed), l...)
 		m.gauge("backup_failure_streak", "Consecutive failed backups of a service.", float64(line.Backup.Count), l...)
-		m.gauge("backup_drill_failure_streak", "Consecutive failed restore tests of a service.", float64(line.Drill.Count), l...)
+		m.gauge("backup_drill_failure_streak", "Consecutive failed restore tests of a service.", float64(line.RestoreTest.Count), l...)
 		known := time.Time{}
 		seconds := 0.0
 		if b.KnownToRestore != nil {
 			known = b.KnownToRestore.Began
-			seconds = b.KnownToRestore.DrillSeconds
+			seconds = b.KnownToRestore.RestoreTestSeconds
 		}
 		m.gauge("backup_known_to_restore_timestamp_seconds",
 			"Unix time of the newest backup that passed a restore test; 0 if none.", unix(known), l...)

@@ -35,7 +35,7 @@ func backedUp(t *testing.T) (b *apitest.Backend, ids []string) {
 			Size: 1 << 20, DumpSize: 7 << 20, Tables: 3, Rows: 1000, Copies: []string{"/b"}, Missing: missing}})
 		b.Advance(time.Minute)
 		if missing == nil {
-			b.Must(state.BeginTask{Kind: state.TaskDrill, Service: "postgres", Host: host, Backup: task.Backup, By: "schedule"})
+			b.Must(state.BeginTask{Kind: state.TaskRestoreTest, Service: "postgres", Host: host, Backup: task.Backup, By: "schedule"})
 			c, _ = b.Current()
 			task, _ = c.Tasks.Get("postgres")
 			b.Must(state.FinishTask{ID: task.ID, Service: "postgres", Detail: "3 tables", Seconds: 4.5})
@@ -55,7 +55,7 @@ func TestBackups(t *testing.T) {
 		t.Fatalf("%+v", all)
 	}
 	s := all.Services[0]
-	if s.KnownToRestore == nil || s.KnownToRestore.ID != ids[0] || s.KnownToRestore.DrillSeconds != 4.5 {
+	if s.KnownToRestore == nil || s.KnownToRestore.ID != ids[0] || s.KnownToRestore.RestoreTestSeconds != 4.5 {
 		t.Errorf("known to restore: %+v", s.KnownToRestore)
 	}
 	if !strings.Contains(s.Problem, "is missing in s3://b: no route to host") {
@@ -70,7 +70,7 @@ func TestBackupReportsItsFailedRestoreTest(t *testing.T) {
 	b, ids := backedUp(t)
 	c := client(t, api.Target{URL: serve(t, handler(b)).URL})
 	for _, failure := range []string{"no space left", "the temporary database stopped", ""} {
-		b.Must(state.BeginTask{Kind: state.TaskDrill, Service: "postgres", Host: "alpha", Backup: ids[1], By: "root"})
+		b.Must(state.BeginTask{Kind: state.TaskRestoreTest, Service: "postgres", Host: "alpha", Backup: ids[1], By: "root"})
 		cluster, _ := b.Current()
 		task, _ := cluster.Tasks.Get("postgres")
 		b.Must(state.FinishTask{ID: task.ID, Service: "postgres", Error: failure})

@@ -33,34 +33,34 @@ func (i Instance) IsAdopted() bool { return i.Adopted.Name != "" }
 // active definition, so that it is not replaced automatically.
 const RevisionAdopted = "adopted"
 
-// Takeover is the adoption status of a service's unmanaged containers.
-type Takeover struct {
+// ServiceAdoption is the adoption status of a service's unmanaged containers.
+type ServiceAdoption struct {
 	Service string        `json:"service"`
-	State   TakeoverState `json:"state"`
+	State   AdoptionState `json:"state"`
 	Since   time.Time     `json:"since"`
 	// Gone lists the adopted containers that have since been removed and cannot
 	// be returned.
 	Gone []string `json:"gone,omitempty"`
 }
 
-// TakeoverState is the status of an adoption.
-type TakeoverState string
+// AdoptionState is the status of an adoption.
+type AdoptionState string
 
 // Adoption states. No new instance starts while a service is waiting or
 // returned.
 const (
-	// TakeoverWaiting means that docker compose containers were found and no
+	// AdoptionWaiting means that docker compose containers were found and no
 	// operator has decided what to do with them. It ends if they disappear.
-	TakeoverWaiting TakeoverState = "waiting"
-	// TakeoverIgnored means that the containers are ignored.
-	TakeoverIgnored TakeoverState = "ignored"
-	// TakeoverAdopted means that the containers are instances.
-	TakeoverAdopted TakeoverState = "adopted"
-	// TakeoverFinishing means that the containers are being replaced with
+	AdoptionWaiting AdoptionState = "waiting"
+	// AdoptionIgnored means that the containers are ignored.
+	AdoptionIgnored AdoptionState = "ignored"
+	// AdoptionAdopted means that the containers are instances.
+	AdoptionAdopted AdoptionState = "adopted"
+	// AdoptionFinishing means that the containers are being replaced with
 	// managed ones.
-	TakeoverFinishing TakeoverState = "finishing"
-	// TakeoverReturned means that the containers were returned.
-	TakeoverReturned TakeoverState = "returned"
+	AdoptionFinishing AdoptionState = "finishing"
+	// AdoptionReturned means that the containers were returned.
+	AdoptionReturned AdoptionState = "returned"
 )
 
 // ForeignOf returns a service's unadopted docker compose containers in the
@@ -87,7 +87,7 @@ func (c Cluster) ForeignOf(service string) (hosts []string, all []Foreign) {
 }
 
 // Survey records a project's docker compose containers on a host. The first
-// survey of a project may hold services back; see Takeover.
+// survey of a project may hold services back; see ServiceAdoption.
 type Survey struct {
 	Host    string    `json:"host"`
 	Project string    `json:"project"`

@@ -20,9 +20,9 @@ func (cmd Survey) apply(ch *change) error {
 			ch.awaitAdoption(name)
 		}
 	}
-	for t := range ch.Takeovers.Values() {
-		if _, left := ch.ForeignOf(t.Service); t.State == TakeoverWaiting && len(left) == 0 {
-			ch.Takeovers = ch.Takeovers.Delete(t.Service)
+	for t := range ch.Adoptions.Values() {
+		if _, left := ch.ForeignOf(t.Service); t.State == AdoptionWaiting && len(left) == 0 {
+			ch.Adoptions = ch.Adoptions.Delete(t.Service)
 			ch.event(Event{Kind: EventForeignGone, Service: t.Service})
 		}
 	}
@@ -33,7 +33,7 @@ func (cmd Survey) apply(ch *change) error {
 // compose is running it. Starting it alongside would conflict over its data and
 // ports.
 func (ch *change) awaitAdoption(service string) {
-	if _, decided := ch.Takeovers.Get(service); decided {
+	if _, decided := ch.Adoptions.Get(service); decided {
 		return
 	}
 	for range ch.Of(service) {
@@ -43,7 +43,7 @@ func (ch *change) awaitAdoption(service string) {
 	if len(found) == 0 {
 		return
 	}
-	ch.Takeovers = ch.Takeovers.Put(service, Takeover{Service: service, State: TakeoverWaiting, Since: ch.now})
+	ch.Adoptions = ch.Adoptions.Put(service, ServiceAdoption{Service: service, State: AdoptionWaiting, Since: ch.now})
 	ch.event(Event{Kind: EventAdoptionPending, Service: service, Names: namesOf(found)})
 }
 
@@ -80,8 +80,8 @@ func (cmd Adopt) apply(ch *change) error {
 		ch.adopt(a, cmd.By)
 	}
 	for _, name := range services {
-		t, _ := ch.Takeovers.Get(name)
-		ch.Takeovers = ch.Takeovers.Put(name, Takeover{Service: name, State: TakeoverAdopted, Since: ch.now, Gone: t.Gone})
+		t, _ := ch.Adoptions.Get(name)
+		ch.Adoptions = ch.Adoptions.Put(name, ServiceAdoption{Service: name, State: AdoptionAdopted, Since: ch.now, Gone: t.Gone})
 		// Earlier failures were caused by running alongside the containers now
 		// adopted.
 		ch.Failures = ch.Failures.Delete(name)
@@ -219,7 +219,7 @@ func (cmd FinishAdoption) apply(ch *change) error {
 	}
 	for _, i := range all {
 		for _, s := range ch.Spec.Sidecars(i.Service) {
-			if t, _ := ch.Takeovers.Get(s.Name); t.State == TakeoverWaiting {
+			if t, _ := ch.Adoptions.Get(s.Name); t.State == AdoptionWaiting {
 				return refuse("docker compose still runs %s in the network of %s; remove that container first", s.Name, i.Service)
 			}
 		}
@@ -227,8 +227,8 @@ func (cmd FinishAdoption) apply(ch *change) error {
 	for _, i := range all {
 		i.Revision = RevisionAdopted
 		ch.Instances = ch.Instances.Put(i.ID, i)
-		if t, _ := ch.Takeovers.Get(i.Service); t.State != TakeoverFinishing {
-			ch.Takeovers = ch.Takeovers.Put(i.Service, Takeover{Service: i.Service, State: TakeoverFinishing, Since: ch.now, Gone: t.Gone})
+		if t, _ := ch.Adoptions.Get(i.Service); t.State != AdoptionFinishing {
+			ch.Adoptions = ch.Adoptions.Put(i.Service, ServiceAdoption{Service: i.Service, State: AdoptionFinishing, Since: ch.now, Gone: t.Gone})
 			ch.event(Event{Kind: EventAdoptionFinishing, Service: i.Service, By: cmd.By})
 		}
 	}
@@ -242,10 +242,10 @@ func (cmd ReturnAdopted) apply(ch *change) error {
 	}
 	services := map[string]bool{}
 	var gone []string
-	for t := range ch.Takeovers.Values() {
+	for t := range ch.Adoptions.Values() {
 		if len(cmd.Services) == 0 || slices.Contains(cmd.Services, t.Service) {
 			gone = append(gone, t.Gone...)
-			if t.State == TakeoverReturned && cmd.Own && ch.active(t.Service) > 0 {
+			if t.State == AdoptionReturned && cmd.Own && ch.active(t.Service) > 0 {
 				services[t.Service] = true
 			}
 		}
@@ -272,7 +272,7 @@ func (cmd ReturnAdopted) apply(ch *change) error {
 		ch.event(e)
 	}
 	for _, name := range slices.Sorted(maps.Keys(services)) {
-		ch.Takeovers = ch.Takeovers.Put(name, Takeover{Service: name, State: TakeoverReturned, Since: ch.now})
+		ch.Adoptions = ch.Adoptions.Put(name, ServiceAdoption{Service: name, State: AdoptionReturned, Since: ch.now})
 		for i := range ch.Replicas(name) {
 			if cmd.Own && i.Active() {
 				ch.drain(i, "what was adopted of "+name+" is given back")
@@ -284,13 +284,13 @@ func (cmd ReturnAdopted) apply(ch *change) error {
 
 func (cmd IgnoreForeign) apply(ch *change) error {
 	n := 0
-	for t := range ch.Takeovers.Values() {
-		waits := t.State == TakeoverWaiting || t.State == TakeoverReturned
+	for t := range ch.Adoptions.Values() {
+		waits := t.State == AdoptionWaiting || t.State == AdoptionReturned
 		if !waits || (len(cmd.Services) > 0 && !slices.Contains(cmd.Services, t.Service)) {
 			continue
 		}
 		n++
-		ch.Takeovers = ch.Takeovers.Put(t.Service, Takeover{Service: t.Service, State: TakeoverIgnored, Since: ch.now})
+		ch.Adoptions = ch.Adoptions.Put(t.Service, ServiceAdoption{Service: t.Service, State: AdoptionIgnored, Since: ch.now})
 		ch.event(Event{Kind: EventForeignIgnored, Service: t.Service, By: cmd.By})
 	}
 	if n == 0 {
@@ -305,7 +305,7 @@ func (cmd IgnoreForeign) apply(ch *change) error {
 func (ch *change) returnAdopted(i Instance, why string) {
 	i.Adopted.Return = true
 	ch.enter(i, Failed, why)
-	ch.Takeovers = ch.Takeovers.Put(i.Service, Takeover{Service: i.Service, State: TakeoverReturned, Since: ch.now})
+	ch.Adoptions = ch.Adoptions.Put(i.Service, ServiceAdoption{Service: i.Service, State: AdoptionReturned, Since: ch.now})
 	e := instanceEvent(EventContainerReturning, i)
 	e.Object = i.Adopted.Name
 	e.Reason = why
@@ -321,19 +321,19 @@ func (ch *change) goneAdopted(i Instance) {
 		ch.event(e)
 		return
 	}
-	t, ok := ch.Takeovers.Get(i.Service)
+	t, ok := ch.Adoptions.Get(i.Service)
 	if !ok {
 		return
 	}
 	t.Gone = append(slices.Clone(t.Gone), i.Adopted.Name)
-	ch.Takeovers = ch.Takeovers.Put(t.Service, t)
+	ch.Adoptions = ch.Adoptions.Put(t.Service, t)
 	for other := range ch.Of(i.Service) {
 		if other.IsAdopted() {
 			return
 		}
 	}
-	if t.State == TakeoverAdopted || t.State == TakeoverFinishing {
-		ch.Takeovers = ch.Takeovers.Delete(t.Service)
+	if t.State == AdoptionAdopted || t.State == AdoptionFinishing {
+		ch.Adoptions = ch.Adoptions.Delete(t.Service)
 		ch.event(Event{Kind: EventAdoptionFinished, Service: i.Service})
 	}
 }

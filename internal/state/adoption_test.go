@@ -58,7 +58,7 @@ func (l *log) refused(t testing.TB, why string, cmd state.Command) {
 // stands returns the adoptions as "service:state".
 func (l *log) stands() string {
 	var all []string
-	for t := range l.Takeovers.Values() {
+	for t := range l.Adoptions.Values() {
 		all = append(all, t.Service+":"+string(t.State))
 	}
 	return strings.Join(all, " ")
@@ -233,11 +233,11 @@ func TestAdoptedContainerIsReturnedIfNotReady(t *testing.T) {
 	}
 }
 
-var writeTakeoverLog = flag.Bool("write-takeover-log", false, "write testdata/v1-takeover, which must never change again")
+var writeAdoptionLog = flag.Bool("write-takeover-log", false, "write testdata/v1-takeover, which must never change again")
 
-// TestWriteTheLogOfTakeovers writes the recorded log of the adoption commands.
-func TestWriteTheLogOfTakeovers(t *testing.T) {
-	testenv.OnRequest(t, *writeTakeoverLog, "-write-takeover-log")
+// TestWriteAdoptionLog writes the recorded log of the adoption commands.
+func TestWriteAdoptionLog(t *testing.T) {
+	testenv.OnRequest(t, *writeAdoptionLog, "-write-takeover-log")
 	var written bytes.Buffer
 	l := &log{Cluster: state.New(), now: epoch}
 	commit := func(cmds ...state.Command) {

@@ -320,7 +320,7 @@ func TopicOf(k EventKind) Topic {
 		return TopicDeploys
 	case EventScaledOut, EventScaledIn, EventHeld, EventReleased:
 		return TopicScaling
-	case EventBackupDone, EventBackupPartial, EventBackupFailed, EventDrillPassed, EventDrillFailed, EventPruneFailed,
+	case EventBackupDone, EventBackupPartial, EventBackupFailed, EventRestoreTestPassed, EventRestoreTestFailed, EventPruneFailed,
 		EventBackupSkipped, EventRestoreBegun, EventRestored, EventRestoreFailed:
 		return TopicBackups
 	}

@@ -92,7 +92,7 @@ const rearmedAfter = 24 * time.Hour
 func setBack(c Cluster, was time.Time) Cluster {
 	s := shift{was: was, now: c.Time}
 	c.Hosts, c.Scales, c.Instances, c.Failures = shifted(s, c.Hosts), shifted(s, c.Scales), shifted(s, c.Instances), shifted(s, c.Failures)
-	c.Events, c.Tokens, c.Releases, c.Takeovers = shifted(s, c.Events), shifted(s, c.Tokens), shifted(s, c.Releases), shifted(s, c.Takeovers)
+	c.Events, c.Tokens, c.Releases, c.Adoptions = shifted(s, c.Events), shifted(s, c.Tokens), shifted(s, c.Releases), shifted(s, c.Adoptions)
 	c.Suspicions, c.CertOrders, c.Blobs, c.Locks = shifted(s, c.Suspicions), shifted(s, c.CertOrders), shifted(s, c.Blobs), shifted(s, c.Locks)
 	c.Tasks, c.TaskResults = shifted(s, c.Tasks), shifted(s, c.TaskResults)
 	if !c.Supports(stateformat.DataFacts) {

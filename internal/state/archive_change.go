@@ -272,13 +272,13 @@ func (cmd ForgetBases) apply(ch *change) error {
 
 // replayTested records the result of a restore test of a continuous backup.
 func (cmd FinishTask) replayTested(ch *change, t Task) {
-	e := t.event(EventDrillFailed)
+	e := t.event(EventRestoreTestFailed)
 	e.Reason = cmd.Error
 	e.Damaged = cmd.Damaged
 	a, _ := ch.Archives.Get(t.Service)
 	if a.Service, a.Test = t.Service, a.Test.after(ch.now, cmd.Error); cmd.Error == "" {
 		a.Tested = ch.now
-		e.Kind = EventDrillPassed
+		e.Kind = EventRestoreTestPassed
 		e.Detail = cmd.Detail
 	}
 	a.Test.Needs = cmd.Needs

@@ -73,7 +73,7 @@ func TestArchive(t *testing.T) {
 		}
 	}
 
-	commit(state.BeginTask{Kind: state.TaskDrill, Service: "db", Host: "a", Backup: "db@latest", By: "schedule"})
+	commit(state.BeginTask{Kind: state.TaskRestoreTest, Service: "db", Host: "a", Backup: "db@latest", By: "schedule"})
 	task, _ := l.Tasks.Get("db")
 	commit(state.RecordReplay{Service: "db", Chain: "one", Verified: "b2", Gaps: []state.WALGap{{From: 70, To: 75, After: second(70)}}})
 	commit(state.FinishTask{ID: task.ID, Service: "db", Error: "a gap", Damaged: true})

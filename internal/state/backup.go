@@ -124,11 +124,11 @@ type BackupRecord struct {
 	// Data is nil if the backup's revision and migrations are unknown. It requires stateformat.Avoidance.
 	Data *BackupData `json:"data,omitempty"`
 	// Verified is when the backup last passed a restore test, or zero, and
-	// DrillSeconds is how long that took. Damaged is the damage that a later
+	// RestoreTestSeconds is how long that took. Damaged is the damage that a later
 	// restore test found.
-	Verified     time.Time `json:"verified,omitzero"`
-	DrillSeconds float64   `json:"drill_seconds,omitempty"`
-	Damaged      string    `json:"damaged,omitempty"`
+	Verified           time.Time `json:"verified,omitzero"`
+	RestoreTestSeconds float64   `json:"drill_seconds,omitempty"`
+	Damaged            string    `json:"damaged,omitempty"`
 	// Unrestorable is the reason why the server, as configured when the backup was
 	// taken, could not restore it in place (stateformat.Lifecycle).
 	Unrestorable string `json:"unrestorable,omitempty"`
@@ -170,11 +170,11 @@ type BackupLine struct {
 	Wanted string `json:"wanted,omitempty"`
 	// Owed is the result of Cluster.OwedBackup. It requires stateformat.SafeDefaults.
 	Owed uint64 `json:"owed,omitempty"`
-	// Backup, Drill and Prune are the failure streaks of backups, restore tests
+	// Backup, RestoreTest and Prune are the failure streaks of backups, restore tests
 	// and prunes.
-	Backup Streak `json:"backup,omitzero"`
-	Drill  Streak `json:"drill,omitzero"`
-	Prune  Streak `json:"prune,omitzero"`
+	Backup      Streak `json:"backup,omitzero"`
+	RestoreTest Streak `json:"drill,omitzero"`
+	Prune       Streak `json:"prune,omitzero"`
 	// LastSuccess is the completion time of the last backup that reached at
 	// least one target.
 	LastSuccess time.Time `json:"last_success,omitzero"`
@@ -284,7 +284,7 @@ func (cmd ArmBackup) apply(ch *change) error {
 }
 
 // IsScheduledRestoreTest reports whether t is a restore test that no operator requested.
-func (t Task) IsScheduledRestoreTest() bool { return t.Kind == TaskDrill && t.By == "schedule" }
+func (t Task) IsScheduledRestoreTest() bool { return t.Kind == TaskRestoreTest && t.By == "schedule" }
 
 // PostponeRestoreTest cancels a service's scheduled restore test, if one is running,
 // and makes it due again. It frees the service for an operator's task.

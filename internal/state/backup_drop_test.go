@@ -108,7 +108,7 @@ func TestWriteDropLog(t *testing.T) {
 	commit(state.CreateCluster{ID: "c1"}, host("a"), state.SetSpec{Spec: s, Host: "a"})
 	backUpRows(l, commit, 1000)
 	commit(state.AcknowledgeDrop{Backup: backUpRows(l, commit, 100), By: "root"})
-	commit(state.BeginTask{Kind: state.TaskDrill, Service: "web", Host: "a", Backup: backUpRows(l, commit, 0), By: "schedule"})
+	commit(state.BeginTask{Kind: state.TaskRestoreTest, Service: "web", Host: "a", Backup: backUpRows(l, commit, 0), By: "schedule"})
 	commit(state.PostponeRestoreTest{Service: "web"})
 	if err := errors.Join(os.WriteFile("testdata/v6-drops.log", written.Bytes(), 0o644), os.WriteFile("testdata/v6-drops.state.json", bytesOf(t, l.Cluster), 0o644)); err != nil {
 		t.Fatal(err)

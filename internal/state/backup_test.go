@@ -116,7 +116,7 @@ func TestABackupThatIsRemovedInPartIsCalledPartial(t *testing.T) {
 func TestTheStateOfBackupsIsBounded(t *testing.T) {
 	l := withBackup(t)
 	first := l.backUp(t, nil)
-	if err := errors.Join(l.apply(state.BeginTask{Kind: state.TaskDrill, Service: "web", Host: "a", Backup: first.ID, By: "root"})...); err != nil {
+	if err := errors.Join(l.apply(state.BeginTask{Kind: state.TaskRestoreTest, Service: "web", Host: "a", Backup: first.ID, By: "root"})...); err != nil {
 		t.Fatal(err)
 	}
 	task, _ := l.Tasks.Get("web")

@@ -67,9 +67,9 @@ type Cluster struct {
 	// Suspicions holds the health checks that are currently suspect, keyed by
 	// service.
 	Suspicions Table[Suspicion] `json:"suspicions,omitzero"`
-	// Takeovers holds the adoption decisions for unmanaged containers, keyed by
+	// Adoptions holds the adoption decisions for unmanaged containers, keyed by
 	// service.
-	Takeovers Table[Takeover] `json:"takeovers,omitzero"`
+	Adoptions Table[ServiceAdoption] `json:"takeovers,omitzero"`
 	// Publication is the status of the public address. It requires stateformat.Sealed.
 	Publication Publication `json:"publication,omitzero"`
 	// SealKey is the ID of the active sealing key, or empty if there is none

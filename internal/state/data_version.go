@@ -174,8 +174,8 @@ func (c Cluster) isDue(job string) bool {
 	run, _ := c.Jobs.Get(job)
 	scale, _ := c.Scales.Get(job)
 	// Docker Compose has run the jobs of adopted containers, so they wait for the end of the adoption.
-	for t := range c.Takeovers.Values() {
-		if t.State == TakeoverAdopted && c.Scope() == "" && !run.Due.After(t.Since) {
+	for t := range c.Adoptions.Values() {
+		if t.State == AdoptionAdopted && c.Scope() == "" && !run.Due.After(t.Since) {
 			return false
 		}
 	}

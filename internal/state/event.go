@@ -245,15 +245,15 @@ const (
 
 // Backup events.
 const (
-	EventBackupDone    EventKind = "backup_done"
-	EventBackupPartial EventKind = "backup_partial"
-	EventBackupFailed  EventKind = "backup_failed"
-	EventDrillPassed   EventKind = "drill_passed"
-	EventDrillFailed   EventKind = "drill_failed"
-	EventPruneFailed   EventKind = "prune_failed"
-	EventRestoreBegun  EventKind = "restore_begun"
-	EventRestored      EventKind = "restored"
-	EventRestoreFailed EventKind = "restore_failed"
+	EventBackupDone        EventKind = "backup_done"
+	EventBackupPartial     EventKind = "backup_partial"
+	EventBackupFailed      EventKind = "backup_failed"
+	EventRestoreTestPassed EventKind = "drill_passed"
+	EventRestoreTestFailed EventKind = "drill_failed"
+	EventPruneFailed       EventKind = "prune_failed"
+	EventRestoreBegun      EventKind = "restore_begun"
+	EventRestored          EventKind = "restored"
+	EventRestoreFailed     EventKind = "restore_failed"
 )
 
 // Events of moving data to another host.
@@ -340,7 +340,7 @@ const (
 func SeverityOf(k EventKind) Severity {
 	switch k {
 	case EventHostLost, EventNginxFailed, EventSpecRejected, EventSiteRejected, EventInstanceFailed, EventReleaseFailed,
-		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventDrillFailed, EventRestoreFailed, EventWALGap, EventDataStays:
+		EventCanaryFailed, EventCertFailed, EventBackupFailed, EventRestoreTestFailed, EventRestoreFailed, EventWALGap, EventDataStays:
 		return SeverityError
 	case EventClockSkew, EventTimeCorrected, EventSpecConflict, EventInstanceUnhealthy, EventInstanceAvoided,
 		EventCheckSuspected, EventReleasePaused, EventMachineFailed,

@@ -104,7 +104,7 @@ func (c Cluster) TaskOperations(t Task) (all []Operation) {
 	spec := c.For(t.Service).Spec
 	dumps := t.Kind == TaskBackup && !spec.BackupOf(t.Service).OfFiles()
 	switch {
-	case t.Kind == TaskDrill || t.Kind == TaskPrune:
+	case t.Kind == TaskRestoreTest || t.Kind == TaskPrune:
 		add(OperationUpkeep, t.Service)
 	case t.Kind == TaskMove:
 		if running, _ := c.Tasks.Get(t.Service); running.Kind != TaskMove {

@@ -199,7 +199,7 @@ func (o Operation) Phrase() string {
 		return "the switch of " + o.Service
 	case o.Task.Kind == "":
 		return "the restart of " + o.Service
-	case o.Task.Kind == TaskDrill:
+	case o.Task.Kind == TaskRestoreTest:
 		return "the restore test of " + o.Service
 	case o.Task.Kind == TaskRecover:
 		return "the recovery of " + o.Service

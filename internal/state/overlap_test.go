@@ -28,7 +28,7 @@ func databaseOperations() map[string]state.Command {
 		return state.BeginTask{Kind: state.TaskRestore, Service: service, Host: "a", Backup: "db-1", To: to}
 	}
 	return map[string]state.Command{
-		"test":      state.BeginTask{Kind: state.TaskDrill, Service: "db", Host: "a", Backup: "db-1"},
+		"test":      state.BeginTask{Kind: state.TaskRestoreTest, Service: "db", Host: "a", Backup: "db-1"},
 		"backup":    state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "a"},
 		"export":    restore("db", "file:/dump"),
 		"alongside": restore("db", "database:copy"),

@@ -181,7 +181,7 @@ func (c Cluster) switchOverlap(p Pair) string {
 	if job, migrating := c.MigrationUsing(p.Service); migrating && c.Supports(stateformat.DataFacts) {
 		return fmt.Sprintf("%s is running and may use %s; wait for it to finish", job.Name, p.Service)
 	}
-	if t, busy := c.Tasks.Get(p.Service); busy && t.Kind != TaskDrill && t.Kind != TaskPrune {
+	if t, busy := c.Tasks.Get(p.Service); busy && t.Kind != TaskRestoreTest && t.Kind != TaskPrune {
 		return fmt.Sprintf("a %s of %s is in progress (%s)", t.Kind, t.Service, t.ID)
 	}
 	return ""

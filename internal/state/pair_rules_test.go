@@ -196,7 +196,7 @@ func TestSwitchNeedsAWorkingStandbyAndAnIdlePrimary(t *testing.T) {
 	expect("a migration", "migrate-1 is running", (*scene).Migrate)
 	expect("a migration among older hosts", "switch=preparing", (*scene).Migrate, hostFormat(stateformat.DataFacts-1))
 	expect("a backup", "in progress", taskRuns(state.TaskBackup))
-	expect("a restore test", "switch=preparing", taskRuns(state.TaskDrill))
+	expect("a restore test", "switch=preparing", taskRuns(state.TaskRestoreTest))
 	expect("a prune", "switch=preparing", taskRuns(state.TaskPrune))
 	expect("an unhealthy primary", "switch=preparing", unhealthy)
 	expect("lost early in a move", "switch=promoting", loseA, taskRuns(state.TaskMove))

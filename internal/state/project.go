@@ -238,7 +238,7 @@ func (c Cluster) Only(project string) Cluster {
 func (c *Cluster) keepServices(keep func(service string) bool) {
 	c.Scales, c.Failures, c.Jobs = filterKeys(c.Scales, keep), filterKeys(c.Failures, keep), filterKeys(c.Jobs, keep)
 	c.Homes, c.Pairs, c.Progress = filterKeys(c.Homes, keep), filterKeys(c.Pairs, keep), filterKeys(c.Progress, keep)
-	c.Suspicions, c.Takeovers = filterKeys(c.Suspicions, keep), filterKeys(c.Takeovers, keep)
+	c.Suspicions, c.Adoptions = filterKeys(c.Suspicions, keep), filterKeys(c.Adoptions, keep)
 	c.BackupLines, c.Tasks = filterKeys(c.BackupLines, keep), filterKeys(c.Tasks, keep)
 	c.Archives, c.Pruning, c.Ledgers = filterKeys(c.Archives, keep), filterKeys(c.Pruning, keep), filterKeys(c.Ledgers, keep)
 	c.DataHistories = filterKeys(c.DataHistories, keep)

@@ -362,7 +362,7 @@ func (ch *change) install(s Spec) {
 			ch.Scales = ch.Scales.Delete(name)
 			ch.Failures = ch.Failures.Delete(name)
 			ch.Suspicions = ch.Suspicions.Delete(name)
-			ch.Takeovers = ch.Takeovers.Delete(name)
+			ch.Adoptions = ch.Adoptions.Delete(name)
 			ch.Jobs = ch.Jobs.Delete(name)
 			ch.forgetProgress(name)
 		}

@@ -199,7 +199,7 @@ func TestOnlyANewServiceOfTheMainProjectWaitsForAdoption(t *testing.T) {
 		s.A.Foreign = []state.Foreign{{Container: "1", Service: "migrate"}, {Container: "2", Service: "pr.web"}}
 	})
 	waiting := func(c state.Cluster) string {
-		return fmt.Sprintf("%d waiting, side changes: %t", c.Takeovers.Len(), c.ProjectChanges > 0)
+		return fmt.Sprintf("%d waiting, side changes: %t", c.Adoptions.Len(), c.ProjectChanges > 0)
 	}
 	expect := statetest.Rules(t, start, resultOf(state.RollBack{Revision: 2, To: 1}, waiting))
 	expect("a new service", "1 waiting", func(s *scene) { delete(s.Spec.Services, "migrate") })

@@ -224,7 +224,7 @@ func (c *Cluster) operationOn(s Service) string {
 
 // Uses returns the service that must be awake for a task, or "" if the task works only on backups.
 func (t Task) Uses() string {
-	if t.Kind == TaskPrune || t.Kind == TaskDrill || isRestoreCheck(t.To) || strings.HasPrefix(t.To, "file:") {
+	if t.Kind == TaskPrune || t.Kind == TaskRestoreTest || isRestoreCheck(t.To) || strings.HasPrefix(t.To, "file:") {
 		return ""
 	}
 	if into, ok := strings.CutPrefix(t.To, "service:"); ok {

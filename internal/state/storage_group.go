@@ -229,7 +229,7 @@ func (c Cluster) membersHost(group []string) string {
 		return ""
 	}
 	for _, name := range group {
-		if t, _ := c.Takeovers.Get(name); t.State != TakeoverWaiting || !c.Spec.Services[name].HasHome() {
+		if t, _ := c.Adoptions.Get(name); t.State != AdoptionWaiting || !c.Spec.Services[name].HasHome() {
 			continue
 		}
 		if hosts, _ := c.ForeignOf(name); len(hosts) > 0 {

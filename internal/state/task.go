@@ -15,9 +15,9 @@ type TaskKind string
 const (
 	// TaskBackup takes a backup.
 	TaskBackup TaskKind = "backup"
-	// TaskDrill is a restore test: it restores a backup into a dedicated
+	// TaskRestoreTest is a restore test: it restores a backup into a dedicated
 	// container and checks it.
-	TaskDrill TaskKind = "drill"
+	TaskRestoreTest TaskKind = "drill"
 	// TaskRestore restores a backup.
 	TaskRestore TaskKind = "restore"
 	// TaskPrune removes backups from their targets.
@@ -264,11 +264,11 @@ func (cmd BeginTask) apply(ch *change) error {
 		}
 		t.Backup = BackupID(cmd.Service, ch.now, ch.index)
 		line.Wanted = ""
-	case TaskDrill, TaskRestore:
+	case TaskRestoreTest, TaskRestore:
 		if err := cmd.checkSource(ch); err != nil {
 			return err
 		}
-		if cmd.Kind == TaskDrill && !cmd.Due.IsZero() {
+		if cmd.Kind == TaskRestoreTest && !cmd.Due.IsZero() {
 			if line.VerifyNext.IsZero() || cmd.Due.Before(line.VerifyNext) {
 				return refuse("the restore test of %s that was due at %s has already started", cmd.Service, cmd.Due.UTC().Format(time.RFC3339))
 			}

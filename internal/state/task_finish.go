@@ -45,8 +45,8 @@ func (cmd FinishTask) apply(ch *change) error {
 		if t.Before != 0 && cmd.Error == "" && cmd.Record != nil {
 			line.Owed = 0
 		}
-	case TaskDrill:
-		line = cmd.drill(ch, t, line)
+	case TaskRestoreTest:
+		line = cmd.restoreTest(ch, t, line)
 	case TaskRestore:
 		cmd.restore(ch, t)
 		if !ch.abandonRollback(t, cmd) {
@@ -104,29 +104,29 @@ func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {
 	return line
 }
 
-func (cmd FinishTask) drill(ch *change, t Task, line BackupLine) BackupLine {
+func (cmd FinishTask) restoreTest(ch *change, t Task, line BackupLine) BackupLine {
 	if isPoint(t.Backup) {
 		cmd.replayTested(ch, t)
 		return line
 	}
 	r, ok := ch.Backups.Get(BackupKey(t.Service, t.Backup))
-	e := t.event(EventDrillFailed)
+	e := t.event(EventRestoreTestFailed)
 	e.Reason = cmd.Error
 	e.Damaged = cmd.Damaged
 	switch {
 	case cmd.Error == "":
-		line.Drill = Streak{}
+		line.RestoreTest = Streak{}
 		r.Verified = ch.now
 		r.Damaged = ""
-		r.DrillSeconds = cmd.Seconds
-		e.Kind = EventDrillPassed
+		r.RestoreTestSeconds = cmd.Seconds
+		e.Kind = EventRestoreTestPassed
 		e.Detail = cmd.Detail
 	case cmd.Damaged:
-		line.Drill = line.Drill.failed(ch.now, cmd.Error)
+		line.RestoreTest = line.RestoreTest.failed(ch.now, cmd.Error)
 		r.Damaged = cmd.Error
 	default:
-		line.Drill = line.Drill.failed(ch.now, cmd.Error)
-		line.Drill.Needs = cmd.Needs
+		line.RestoreTest = line.RestoreTest.failed(ch.now, cmd.Error)
+		line.RestoreTest.Needs = cmd.Needs
 	}
 	ch.event(e)
 	if !ok {
@@ -134,7 +134,7 @@ func (cmd FinishTask) drill(ch *change, t Task, line BackupLine) BackupLine {
 	}
 	for _, target := range slices.Sorted(maps.Keys(cmd.Bad)) {
 		r = r.without(target, cmd.Bad[target])
-		bad := t.event(EventDrillFailed)
+		bad := t.event(EventRestoreTestFailed)
 		bad.Target = target
 		bad.Damaged = true
 		bad.Reason = cmd.Bad[target]

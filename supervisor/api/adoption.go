@@ -10,17 +10,17 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Takeover is the response to GET /v1/takeover?container=[HOST/]NAME=SERVICE
+// Adoptions is the response to GET /v1/takeover?container=[HOST/]NAME=SERVICE
 // and to the adoption commands. It lists the unmanaged containers of the spec's
 // services and the decisions made about them.
-type Takeover struct {
+type Adoptions struct {
 	// Project is the compose project whose containers are listed.
 	Project string `json:"project"`
 	// Candidates lists the containers found, whether adoptable, already adopted
 	// or not adoptable, sorted by service and name. It is set only in the
 	// responses to GET and adopt.
-	Candidates []state.Candidate `json:"candidates,omitempty"`
-	Takeovers  []state.Takeover  `json:"takeovers"`
+	Candidates []state.Candidate       `json:"candidates,omitempty"`
+	Adoptions  []state.ServiceAdoption `json:"takeovers"`
 	// LastEvent is the newest event before the call.
 	LastEvent uint64 `json:"last_event"`
 }
@@ -47,35 +47,35 @@ type Decide struct {
 	By     string `json:"by"`
 }
 
-// Takeover lists the unmanaged containers of the spec's services, plus the
+// Adoptions lists the unmanaged containers of the spec's services, plus the
 // containers in named, which maps container names to services. It returns
 // ErrNotFound if a named container is on no host.
-func (c *Client) Takeover(ctx context.Context, named map[string]string) (Takeover, error) {
+func (c *Client) Adoptions(ctx context.Context, named map[string]string) (Adoptions, error) {
 	q := url.Values{}
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		q.Add("container", name+"="+named[name])
 	}
-	return get[Takeover](ctx, c, "v1/takeover", q)
+	return get[Adoptions](ctx, c, "v1/takeover", q)
 }
 
 // Adopt turns existing containers into instances.
-func (c *Client) Adopt(ctx context.Context, a Adopt) (Takeover, error) {
-	return send[Takeover](ctx, c, http.MethodPost, "v1/takeover/adopt", a)
+func (c *Client) Adopt(ctx context.Context, a Adopt) (Adoptions, error) {
+	return send[Adoptions](ctx, c, http.MethodPost, "v1/takeover/adopt", a)
 }
 
 // FinishAdoption allows adopted containers to be replaced with managed
 // containers. It may block until their images have been pulled.
-func (c *Client) FinishAdoption(ctx context.Context, d Decide) (Takeover, error) {
-	return postWithoutTimeout[Takeover](ctx, c, "v1/takeover/finish", d)
+func (c *Client) FinishAdoption(ctx context.Context, d Decide) (Adoptions, error) {
+	return postWithoutTimeout[Adoptions](ctx, c, "v1/takeover/finish", d)
 }
 
 // ReturnAdopted stops managing adopted containers and returns them to their
 // previous owner.
-func (c *Client) ReturnAdopted(ctx context.Context, d Decide) (Takeover, error) {
-	return send[Takeover](ctx, c, http.MethodPost, "v1/takeover/return", d)
+func (c *Client) ReturnAdopted(ctx context.Context, d Decide) (Adoptions, error) {
+	return send[Adoptions](ctx, c, http.MethodPost, "v1/takeover/return", d)
 }
 
 // IgnoreForeign allows services to start alongside their unmanaged containers.
-func (c *Client) IgnoreForeign(ctx context.Context, d Decide) (Takeover, error) {
-	return send[Takeover](ctx, c, http.MethodPost, "v1/takeover/ignore", d)
+func (c *Client) IgnoreForeign(ctx context.Context, d Decide) (Adoptions, error) {
+	return send[Adoptions](ctx, c, http.MethodPost, "v1/takeover/ignore", d)
 }

@@ -42,10 +42,10 @@ type BackupStatus struct {
 	// restore tests are run automatically.
 	Scheduled bool `json:"scheduled"`
 	Verified  bool `json:"verified"`
-	// Next and NextDrill are when the next backup and restore test are due, or
+	// Next and NextRestoreTest are when the next backup and restore test are due, or
 	// zero for never.
-	Next      time.Time `json:"next,omitzero"`
-	NextDrill time.Time `json:"next_drill,omitzero"`
+	Next            time.Time `json:"next,omitzero"`
+	NextRestoreTest time.Time `json:"next_drill,omitzero"`
 	// Count is the number of recorded backups. Last is the newest, and
 	// KnownToRestore the newest that has passed a restore test.
 	Count          int     `json:"count"`
@@ -53,13 +53,13 @@ type BackupStatus struct {
 	KnownToRestore *Backup `json:"known_to_restore,omitempty"`
 	// Task is the task in progress, if any.
 	Task *state.Task `json:"task,omitempty"`
-	// Failures counts consecutive failed backups, and DrillFailures consecutive
+	// Failures counts consecutive failed backups, and RestoreTestFailures consecutive
 	// failed restore tests.
-	Failures      *Failures `json:"failures,omitempty"`
-	DrillFailures *Failures `json:"drill_failures,omitempty"`
-	PruneFailures *Failures `json:"prune_failures,omitempty"`
-	Runs          uint64    `json:"runs"`
-	Failed        uint64    `json:"failed"`
+	Failures            *Failures `json:"failures,omitempty"`
+	RestoreTestFailures *Failures `json:"drill_failures,omitempty"`
+	PruneFailures       *Failures `json:"prune_failures,omitempty"`
+	Runs                uint64    `json:"runs"`
+	Failed              uint64    `json:"failed"`
 	// Problem describes the most serious backup problem, or is empty if there
 	// is none.
 	Problem string `json:"problem,omitempty"`

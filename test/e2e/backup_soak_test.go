@@ -196,7 +196,7 @@ func BenchmarkBackup(b *testing.B) {
 	b.ReportMetric(float64(info.Size())/float64(last.Size), "size-ratio")
 	b.ReportMetric(peak(b, v.PID()), "peak-MiB")
 	if known := v.backups("pg").Services[0].KnownToRestore; known != nil {
-		b.ReportMetric(known.DrillSeconds, "drill-s")
+		b.ReportMetric(known.RestoreTestSeconds, "drill-s")
 	}
 }
 

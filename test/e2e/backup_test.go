@@ -260,7 +260,7 @@ func TestBackupsOfRealDatabases(t *testing.T) {
 		v.runs(1, "already exists", "backup", "restore", a.Record.ID, "--yes", "--to", "file:"+plain)
 	}
 	pg := v.backups("pg").Services[0]
-	if pg.KnownToRestore == nil || pg.KnownToRestore.DrillSeconds <= 0 {
+	if pg.KnownToRestore == nil || pg.KnownToRestore.RestoreTestSeconds <= 0 {
 		t.Errorf("status %+v", pg)
 	}
 	v.runs(0, "restored to database look", "backup", "restore", pg.Last.ID, "--yes", "--to", "database:look")
@@ -289,7 +289,7 @@ func (v *vault) damage(id string) {
 		v.t.Fatal(err)
 	}
 	v.runs(0, "from s3://bucket/p", "backup", "verify", id)
-	v.event(state.EventDrillFailed, "the copy of "+id+" in "+v.dir+" is damaged")
+	v.event(state.EventRestoreTestFailed, "the copy of "+id+" in "+v.dir+" is damaged")
 	b := v.backups("pg").Services[0].Last
 	if !b.Partial || !b.Restorable {
 		v.t.Errorf("after one copy was damaged: %+v", b)

@@ -148,7 +148,7 @@ func TestRestoreTestDetectsGaps(t *testing.T) {
 		}
 		since = time.Now()
 		a.runs(1, "is missing or damaged", "backup", "verify", a.db, "--at", "latest")
-		a.awaitProblem(problems.DrillFailed)
+		a.awaitProblem(problems.RestoreTestFailed)
 	}
 	a.awaitBase(since)
 	a.runs(0, "replayed the WAL", "backup", "verify", a.db, "--at", "latest")

@@ -264,7 +264,7 @@ func BenchmarkRollbackWithData(b *testing.B) {
 	for revision := 1; b.Loop(); revision += 2 {
 		s.deploys(s.file(2), 0, "is healthy")
 		// The first backup gets a restore test, which would compete for the machine.
-		s.event(state.EventDrillPassed, "")
+		s.event(state.EventRestoreTestPassed, "")
 		stop, began := s.keepOrdering(50*time.Millisecond), time.Now()
 		out, code := s.command("", "rollback", strconv.Itoa(revision), "--with-data", "--yes")
 		took, tally := time.Since(began), stop()

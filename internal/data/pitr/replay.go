@@ -331,7 +331,7 @@ func (r *Replay) check(got outcome, job replayJob) error {
 	case invalid == "":
 	case !r.at.IsZero():
 		return fmt.Errorf("database %s was being dropped at %s and is invalid; choose a time before DROP DATABASE started", invalid, stamp(r.at))
-	case r.Task.Kind == state.TaskDrill:
+	case r.Task.Kind == state.TaskRestoreTest:
 		return fmt.Errorf("database %s is invalid, which prevents restores to a time; run DROP DATABASE for it again", invalid)
 	default:
 		// The original was in this state too, and the archive may be all that is left of the other databases.

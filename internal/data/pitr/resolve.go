@@ -71,7 +71,7 @@ func (r *Replay) arrived(c state.Cluster, waited, quiet time.Duration) (bool, er
 	running = running && r.Task.Kind != state.TaskRecover
 	switch {
 	case !r.at.IsZero() && r.at.Before(head.Until):
-	case r.at.IsZero() && (flushed || r.Task.Kind == state.TaskDrill):
+	case r.at.IsZero() && (flushed || r.Task.Kind == state.TaskRestoreTest):
 	case r.at.IsZero() && away:
 		r.notes = append(r.notes, fmt.Sprintf("the receiver on %s is unavailable, so WAL that it had not uploaded is missing", h.Receiver))
 	case away || (flushed && (!running || waited > heartbeatTimeout)):

@@ -39,7 +39,7 @@ func TestReplayWithInvalidDatabase(t *testing.T) {
 	if _, _, err := s.restore(at, state.Task{}); err == nil || !strings.Contains(err.Error(), "database shop was being dropped") {
 		t.Errorf("a restore to a time: %v", err)
 	}
-	if _, _, err := s.restore(time.Time{}, state.Task{Kind: state.TaskDrill}); err == nil || !strings.Contains(err.Error(), "database shop is invalid") {
+	if _, _, err := s.restore(time.Time{}, state.Task{Kind: state.TaskRestoreTest}); err == nil || !strings.Contains(err.Error(), "database shop is invalid") {
 		t.Errorf("a restore test: %v", err)
 	}
 	if _, detail, err := s.restore(time.Time{}, s.byLocation()); err != nil || !strings.Contains(detail, "database shop is invalid") {

@@ -88,7 +88,7 @@ func (f commandFormat) runCommand(ctx context.Context, container string, s state
 // empty storage. In a restore test, it also runs the check command there.
 func (f commandFormat) extract(ctx context.Context, w *work, r restoration, a archive, storage []state.Mount) error {
 	s := r.service
-	check := w.task.Kind == state.TaskDrill
+	check := w.task.Kind == state.TaskRestoreTest
 	w.progress.Enter("start")
 	id, err := f.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: state.TempName("restore"), Spec: s.Container, Storage: storage})
 	if err != nil {

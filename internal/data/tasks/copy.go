@@ -27,7 +27,7 @@ func (r *Runner) WithCopy(
 		}
 	}
 	defer r.frugal.begin()()
-	w := &work{task: state.Task{ID: task + ".copy", Kind: state.TaskDrill, Service: o.Database.Name, Backup: o.Backup.ID}, progress: p}
+	w := &work{task: state.Task{ID: task + ".copy", Kind: state.TaskRestoreTest, Service: o.Database.Name, Backup: o.Backup.ID}, progress: p}
 	p.Enter("start")
 	all, _, _, err := r.archives(ctx, r.current(w.task.Service), w)
 	if err != nil {

@@ -70,7 +70,7 @@ func TestFaultFoundByTheSwapFailsARestoreTest(t *testing.T) {
 		if cmd := f.run(state.TaskRestore, ""); cmd.Error != "" {
 			t.Errorf("a restore whose data is in use has failed: %s", cmd.Error)
 		}
-		if cmd := f.run(state.TaskDrill, ""); cmd.Error == "" || cmd.Damaged != damaged || !f.options["scratch"].Strict {
+		if cmd := f.run(state.TaskRestoreTest, ""); cmd.Error == "" || cmd.Damaged != damaged || !f.options["scratch"].Strict {
 			t.Errorf("%v: %+v", fault, cmd)
 		}
 	}

@@ -64,7 +64,7 @@ func (h *hostTools) instanceDatabase(c state.Cluster, name, container string, o 
 // the service's own definition or, for an external database, a fresh database
 // from the configured image, without a network.
 func scratchOf(spec state.Spec, name string) (state.Service, error) {
-	if err := plan.CanDrill(spec, name); err != nil {
+	if err := plan.CanTestRestore(spec, name); err != nil {
 		return state.Service{}, err
 	}
 	db, external := spec.ExternalDatabase(name)

@@ -53,7 +53,7 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if err != nil {
 		return state.Task{}, err
 	}
-	if o.Kind == state.TaskDrill {
+	if o.Kind == state.TaskRestoreTest {
 		host = b.Runner.roomyTestHost(c, o.Backup, host)
 	}
 	if active := c.For(service).Spec.Revision; o.Before != 0 && o.Before <= active {

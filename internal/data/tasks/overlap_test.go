@@ -95,7 +95,7 @@ func TestRepeatedRestoreFollowsTheRunningTask(t *testing.T) {
 		"another backup":      {first: func(o *order) { o.Service, o.RestoreOptions = "db", location }, second: func(o *order) { o.Backup = "db-2" }},
 		"another location":    {second: func(o *order) { o.Service, o.RestoreOptions = "db", location }},
 		"a required key":      {second: func(o *order) { o.SignedBy = "key" }},
-		"a restore test":      {second: func(o *order) { o.Kind = state.TaskDrill }},
+		"a restore test":      {second: func(o *order) { o.Kind = state.TaskRestoreTest }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newRestoreFixture(t)

@@ -162,7 +162,7 @@ func TestSideProjectSharesTargetsWithProduction(t *testing.T) {
 		f.deploySide("staging", f.c.Spec.BackupOf("db"), state.ProjectOptions{})
 		id := f.succeed(f.order(exchange.TaskOrder{Kind: state.TaskBackup, Service: "staging.db"})).Record.ID
 		ids = append(ids, id)
-		f.succeed(f.order(exchange.TaskOrder{Kind: state.TaskDrill, Backup: ids[0]}))
+		f.succeed(f.order(exchange.TaskOrder{Kind: state.TaskRestoreTest, Backup: ids[0]}))
 		f.succeed(f.order(exchange.TaskOrder{Kind: state.TaskRestore, Backup: ids[0]}))
 		f.commit(state.RemoveProject{Project: "staging", Volumes: true})
 		removal := f.c.Index

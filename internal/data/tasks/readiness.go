@@ -145,7 +145,7 @@ func (r *Runner) probeBackup(ctx context.Context, c state.Cluster, stored state.
 	if replays(stored.ID) {
 		return walKind{swapper{r.hostTools}}.probe(ctx, c, stored)
 	}
-	w := &work{task: state.Task{Kind: state.TaskDrill, Service: stored.Service, Backup: stored.ID}, progress: &backup.Progress{}}
+	w := &work{task: state.Task{Kind: state.TaskRestoreTest, Service: stored.Service, Backup: stored.ID}, progress: &backup.Progress{}}
 	all, _, _, err := r.archives(ctx, c, w)
 	for _, a := range all {
 		if err = backup.Probe(ctx, a.target, a.place, a.manifest, a.keys); err == nil {

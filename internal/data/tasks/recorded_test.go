@@ -78,7 +78,7 @@ func TestBackupsInAMixedClusterOfVersions(t *testing.T) {
 		t.Errorf("after the upgrade the record is %+v", after)
 	}
 	for _, r := range []state.BackupRecord{before, after} {
-		if err := errors.Join(find(r, state.TaskDrill, false), find(r, state.TaskRestore, true)); err != nil {
+		if err := errors.Join(find(r, state.TaskRestoreTest, false), find(r, state.TaskRestore, true)); err != nil {
 			t.Error(err)
 		}
 	}

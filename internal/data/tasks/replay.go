@@ -153,7 +153,7 @@ func (c *replayContainer) Exited(ctx context.Context, err error) error {
 
 // probe checks that this host can open and decrypt the base backup for a point.
 func (k walKind) probe(ctx context.Context, c state.Cluster, point state.BackupRecord) error {
-	w := &work{task: state.Task{Kind: state.TaskDrill, Service: point.Service, Backup: point.ID}, progress: &backup.Progress{}}
+	w := &work{task: state.Task{Kind: state.TaskRestoreTest, Service: point.Service, Backup: point.ID}, progress: &backup.Progress{}}
 	keys, err := keysOf(c, point)
 	if err != nil {
 		return err

@@ -133,7 +133,7 @@ func (k storageKind) fill(ctx context.Context, w *work, r restoration, a archive
 	err := k.withinSpace(ctx, w, storage, func(ctx context.Context) error {
 		return k.format(r.content.Engine).extract(ctx, w, r, a, storage)
 	})
-	if err != nil || w.task.Kind != state.TaskDrill || !state.IsFilesEngine(r.content.Engine) || !r.service.Backup.OfFiles() {
+	if err != nil || w.task.Kind != state.TaskRestoreTest || !state.IsFilesEngine(r.content.Engine) || !r.service.Backup.OfFiles() {
 		return err
 	}
 	return k.checkFiles(ctx, w, r.service, storage)

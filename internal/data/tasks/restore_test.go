@@ -222,7 +222,7 @@ func TestRestoreAndRestoreTestTakeTheSamePath(t *testing.T) {
 			f := newRestoreFixture(t)
 			f.live.fail = map[string]error{c.step: c.err}
 			f.scratch.fail = f.live.fail
-			test := f.run(state.TaskDrill, "")
+			test := f.run(state.TaskRestoreTest, "")
 			if r, _ := f.c.FindBackup(f.backup); r.Restorable() != c.passes || test.Damaged != c.damaged || len(f.live.steps) > 0 {
 				t.Errorf("restore test: %+v; steps on the live server: %q", test, f.live.steps)
 			}
@@ -253,7 +253,7 @@ func TestRestoreUsesAnIntactCopy(t *testing.T) {
 	if cmd := f.run(state.TaskRestore, ""); cmd.Error != "" || f.live.live != "backed up" {
 		t.Errorf("live data %q, error %q", f.live.live, cmd.Error)
 	}
-	if cmd := f.run(state.TaskDrill, ""); cmd.Error != "" || len(cmd.Bad) != 1 || cmd.Bad[f.dirs[0]] == "" {
+	if cmd := f.run(state.TaskRestoreTest, ""); cmd.Error != "" || len(cmd.Bad) != 1 || cmd.Bad[f.dirs[0]] == "" {
 		t.Errorf("restore test with one damaged copy: %+v", cmd)
 	}
 	f.damage(1)
@@ -261,7 +261,7 @@ func TestRestoreUsesAnIntactCopy(t *testing.T) {
 	if cmd := f.run(state.TaskRestore, ""); cmd.Error == "" || slices.Contains(f.live.steps, "load") {
 		t.Errorf("a damaged archive reached the database: %q, error %q", f.live.steps, cmd.Error)
 	}
-	if cmd := f.run(state.TaskDrill, ""); !cmd.Damaged {
+	if cmd := f.run(state.TaskRestoreTest, ""); !cmd.Damaged {
 		t.Errorf("restore test without an intact copy: %+v", cmd)
 	}
 }
@@ -302,7 +302,7 @@ func TestRestoreToAReplica(t *testing.T) {
 	if cmd := f.run(state.TaskRestore, ""); !strings.Contains(cmd.Error, "replica") || len(f.live.steps) != 1 {
 		t.Errorf("error %q, steps %q", cmd.Error, f.live.steps)
 	}
-	if cmd := f.run(state.TaskDrill, ""); !strings.Contains(cmd.Detail, "was not tested") || f.scratch.loaded != "backed up" {
+	if cmd := f.run(state.TaskRestoreTest, ""); !strings.Contains(cmd.Detail, "was not tested") || f.scratch.loaded != "backed up" {
 		t.Errorf("restore test: %+v", cmd)
 	}
 }
@@ -310,7 +310,7 @@ func TestRestoreToAReplica(t *testing.T) {
 func TestCrashDuringARestoreTestDoesNotCondemnTheBackup(t *testing.T) {
 	f := newRestoreFixture(t)
 	f.scratch.fail, f.scratch.crashAt = map[string]error{"load": &dump.ToolError{Code: 137}}, "load"
-	if cmd := f.run(state.TaskDrill, ""); cmd.Damaged || !strings.Contains(cmd.Error, "last words") {
+	if cmd := f.run(state.TaskRestoreTest, ""); cmd.Damaged || !strings.Contains(cmd.Error, "last words") {
 		t.Errorf("%+v", cmd)
 	}
 }
@@ -348,7 +348,7 @@ func TestRestoreTestWaitsForTheFinalServer(t *testing.T) {
 					f.containers.log = time.Duration.String
 				}
 				start := time.Now()
-				cmd := f.run(state.TaskDrill, "")
+				cmd := f.run(state.TaskRestoreTest, "")
 				if took := time.Since(start); took < c.after || took > c.after+2*logEach {
 					t.Errorf("took %s, want %s", took, c.after)
 				}

@@ -218,7 +218,7 @@ func (r *Runner) begin(ctx context.Context, c state.Cluster, wg *sync.WaitGroup)
 			defer cancel()
 			defer r.frugal.begin()()
 			cmd, ended := r.do(whileWanted, c, w)
-			if !ended && ctx.Err() == nil && t.Kind == state.TaskDrill {
+			if !ended && ctx.Err() == nil && t.Kind == state.TaskRestoreTest {
 				// The engine may finish starting a container after the task was canceled.
 				r.removeScratches(ctx, t.ID)
 			}
@@ -290,7 +290,7 @@ func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 	switch t.Kind {
 	case state.TaskBackup:
 		err = r.backup(ctx, c, w, &cmd)
-	case state.TaskDrill:
+	case state.TaskRestoreTest:
 		err = r.kindOf(c, t).test(ctx, c, w, &cmd)
 	case state.TaskRestore:
 		err = r.restore(ctx, c, w, &cmd)
@@ -309,7 +309,7 @@ func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 	}
 	if err != nil {
 		cmd.Error = errorSummary(err)
-		if full, ok := errors.AsType[*diskspace.Error](err); ok && t.Kind == state.TaskDrill && c.Supports(stateformat.DataFacts) {
+		if full, ok := errors.AsType[*diskspace.Error](err); ok && t.Kind == state.TaskRestoreTest && c.Supports(stateformat.DataFacts) {
 			cmd.Needs = full.Needs
 		}
 		_, inDoubt := errors.AsType[doubtful](err)

@@ -39,7 +39,7 @@ func (h *hostTools) withinSpace(ctx context.Context, w *work, storage []state.Mo
 
 // withinDatabaseSpace is withinSpace for the storage of the server that a task loads its backup into.
 func (h *hostTools) withinDatabaseSpace(ctx context.Context, w *work, write func(context.Context) error) error {
-	if w.task.Kind == state.TaskDrill {
+	if w.task.Kind == state.TaskRestoreTest {
 		return h.withinSpace(ctx, w, nil, write)
 	}
 	service := restoredService(w.task)

@@ -15,12 +15,12 @@ func adoptionUndecided(c state.Cluster, s state.Service) string {
 		// Side projects adopt nothing.
 		return ""
 	}
-	t, _ := c.Takeovers.Get(s.Name)
+	t, _ := c.Adoptions.Get(s.Name)
 	switch hosts, found := c.ForeignOf(s.Name); {
-	case t.State == state.TakeoverReturned:
+	case t.State == state.AdoptionReturned:
 		return fmt.Sprintf("its containers were given back; adopt them again (supervisord adopt), "+
 			"or start the service alongside them (supervisord adopt --ignore %s)", s.Name)
-	case t.State == state.TakeoverWaiting && len(found) > 0:
+	case t.State == state.AdoptionWaiting && len(found) > 0:
 		var names []string
 		for n, f := range found {
 			names = append(names, f.Name+" on "+hosts[n])

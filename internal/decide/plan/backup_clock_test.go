@@ -25,7 +25,7 @@ func withHistory(t *testing.T) *world {
 func (w *world) runTasks() {
 	w.t.Helper()
 	for w.round(); w.Tasks.Len() > 0; w.round() {
-		if task := w.task(); task.Kind == state.TaskDrill && task.Backup != w.lastBackup() {
+		if task := w.task(); task.Kind == state.TaskRestoreTest && task.Backup != w.lastBackup() {
 			w.t.Fatalf("%s is tested, but the last backup is %s", task.Backup, w.lastBackup())
 		}
 		w.finish("")

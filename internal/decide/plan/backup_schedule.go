@@ -265,19 +265,19 @@ func (s backupSchedule) wakeFor(at time.Time, failures state.Streak) {
 func (s backupSchedule) beginRestoreTest(line state.BackupLine) bool {
 	at, then, isDue := due(s.policy.Verify, s.policy.Timezone, line.VerifyNext, s.Now)
 	newest, ok := newestBackup(s.Cluster, s.name)
-	retry := s.policy.Verify != "" && line.Drill.Count > 0 && !s.Now.Before(line.Drill.Retry) &&
+	retry := s.policy.Verify != "" && line.RestoreTest.Count > 0 && !s.Now.Before(line.RestoreTest.Retry) &&
 		newest.Damaged == "" && newest.Began.After(time.Time{})
-	first := s.policy.Verify != "" && line.Drill.Count == 0 && ok && neverRestoreTested(s.Cluster, s.name)
+	first := s.policy.Verify != "" && line.RestoreTest.Count == 0 && ok && neverRestoreTested(s.Cluster, s.name)
 	wanted := isDue || retry || first
 	if !ok || !wanted {
-		s.wakeFor(line.VerifyNext, line.Drill)
+		s.wakeFor(line.VerifyNext, line.RestoreTest)
 		return false
 	}
 	host := s.testHost(newest, Reader(s.Cluster, newest))
 	if host == "" {
 		return false
 	}
-	cmd := state.BeginTask{Kind: state.TaskDrill, Service: s.name, Host: host, Backup: newest.ID, By: "schedule"}
+	cmd := state.BeginTask{Kind: state.TaskRestoreTest, Service: s.name, Host: host, Backup: newest.ID, By: "schedule"}
 	why := "another attempt"
 	if isDue {
 		cmd.Due = at

@@ -178,12 +178,12 @@ func TestRestoreTestScheduling(t *testing.T) {
 	w.finish("")
 	// The first backup is tested immediately, without waiting a week.
 	w.wants(w.round(), begin)
-	drill := w.task()
-	if drill.Kind != state.TaskDrill {
-		t.Fatalf("task %+v", drill)
+	restoreTest := w.task()
+	if restoreTest.Kind != state.TaskRestoreTest {
+		t.Fatalf("task %+v", restoreTest)
 	}
 	w.finish("")
-	if b, ok := w.KnownToRestore("db"); !ok || b.ID != drill.Backup {
+	if b, ok := w.KnownToRestore("db"); !ok || b.ID != restoreTest.Backup {
 		t.Errorf("known to restore: %+v", b)
 	}
 	w.at("2026-02-03 00:00")
@@ -401,7 +401,7 @@ func TestPostponedRestoreTestRunsAgain(t *testing.T) {
 		w.must(state.PostponeRestoreTest{Service: "db"}, state.BeginTask{Kind: state.TaskRestore, Service: "db", Host: "a", Backup: w.task().Backup, By: "root"})
 		w.finish("")
 		w.wants(w.round(), begin)
-		if task := w.task(); task.Kind != state.TaskDrill || w.line().Drill.Count > 0 {
+		if task := w.task(); task.Kind != state.TaskRestoreTest || w.line().RestoreTest.Count > 0 {
 			t.Fatalf("task %+v, line %+v", task, w.line())
 		}
 		w.finish("")

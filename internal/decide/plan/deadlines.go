@@ -53,7 +53,7 @@ func (r *round) overdue(services []string, began time.Time) string {
 	queued := false
 	for _, name := range services {
 		s := r.Cluster.Spec.Services[name]
-		if t, _ := r.Cluster.Takeovers.Get(name); t.State != "" && adoptionUndecided(r.Cluster, s) != "" {
+		if t, _ := r.Cluster.Adoptions.Get(name); t.State != "" && adoptionUndecided(r.Cluster, s) != "" {
 			// An operator's decision has no deadline, and is a problem of its own.
 			return ""
 		}

@@ -26,7 +26,7 @@ func untested(t *testing.T, target string) *world {
 func (w *world) testsOn(spare map[string]int64) string {
 	view := plan.View{Now: w.now, Cluster: w.Cluster, SpareDisk: spare, Frames: func(string) []autoscale.Frame { return nil }}
 	for _, s := range plan.Round(view).Steps {
-		if cmd, ok := s.Command.(state.BeginTask); ok && cmd.Kind == state.TaskDrill {
+		if cmd, ok := s.Command.(state.BeginTask); ok && cmd.Kind == state.TaskRestoreTest {
 			w.must(cmd)
 			return cmd.Host
 		}

@@ -78,7 +78,7 @@ func (s SpareDisk) AfterCopies(c state.Cluster) SpareDisk {
 		}
 	}
 	for t := range c.Tasks.Values() {
-		if t.Kind == state.TaskDrill {
+		if t.Kind == state.TaskRestoreTest {
 			b, _ := c.FindBackup(t.Backup)
 			take(t.Host, TestFootprint(c, b))
 		}
@@ -118,7 +118,7 @@ func failedTests(c state.Cluster, b state.BackupRecord) state.Streak {
 		return a.Test
 	}
 	line, _ := c.BackupLines.Get(b.Service)
-	return line.Drill
+	return line.RestoreTest
 }
 
 // TestedBackup returns the backups that a service's scheduled restore tests would restore now: the newest one, and

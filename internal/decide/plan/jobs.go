@@ -202,12 +202,12 @@ func (r *round) jobNotYet(s state.Service) string {
 func jobOfCompose(c state.Cluster, s state.Service) string {
 	run, _ := c.Jobs.Get(s.Name)
 	for _, name := range dependents(c.Spec, s.Name) {
-		switch t, _ := c.Takeovers.Get(name); t.State {
-		case state.TakeoverWaiting, state.TakeoverReturned:
+		switch t, _ := c.Adoptions.Get(name); t.State {
+		case state.AdoptionWaiting, state.AdoptionReturned:
 			if why := adoptionUndecided(c, c.Spec.Services[name]); why != "" {
 				return "waiting along with " + name + ": " + why
 			}
-		case state.TakeoverAdopted:
+		case state.AdoptionAdopted:
 			if !run.Due.After(t.Since) {
 				return "runs before the adopted containers of " + name + " are replaced (supervisord adopt finish)"
 			}

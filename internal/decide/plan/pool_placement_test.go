@@ -210,7 +210,7 @@ func TestPoolHostsGetNoTasks(t *testing.T) {
 	s.Backup = database(nil).Backup
 	w.deploy(s)
 	w.Backups = w.Backups.Put(state.BackupKey("web", "b1"), state.BackupRecord{ID: "b1", Service: "web", Host: "a", Copies: []string{"s3://b"}})
-	for _, kind := range []state.TaskKind{state.TaskBackup, state.TaskDrill, state.TaskRestore} {
+	for _, kind := range []state.TaskKind{state.TaskBackup, state.TaskRestoreTest, state.TaskRestore} {
 		if _, host, err := plan.TaskHost(w.Cluster, plan.TaskOrder{Kind: kind, Service: "web", Backup: "b1"}); host != "z" {
 			t.Errorf("%s on %q: %v", kind, host, err)
 		}

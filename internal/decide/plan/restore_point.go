@@ -45,7 +45,7 @@ func replayHost(c state.Cluster, o TaskOrder, p state.Point) (service, host stri
 		}
 	case !exists:
 		return "", "", &Refusal{Reason: RefusalUnknown, Message: fmt.Sprintf("service %q not found", into)}
-	case o.Kind == state.TaskDrill:
+	case o.Kind == state.TaskRestoreTest:
 		if host = replayTestHost(c, b); host == "" {
 			return "", "", unavailable("%s is stored only on host %s, which is not available", b.ID, b.Host)
 		}
@@ -93,5 +93,5 @@ func (s backupSchedule) beginReplayTest(state.BackupLine) bool {
 	if !ok || host == "" {
 		return false
 	}
-	return s.do(state.BeginTask{Kind: state.TaskDrill, Service: s.name, Host: host, Backup: b.ID, By: "schedule"}, "due")
+	return s.do(state.BeginTask{Kind: state.TaskRestoreTest, Service: s.name, Host: host, Backup: b.ID, By: "schedule"}, "due")
 }

@@ -48,7 +48,7 @@ func orderServices(c state.Cluster, o TaskOrder) (source, into string) {
 	if name, ok := strings.CutPrefix(o.To, "service:"); ok && name != "" && o.Kind == state.TaskRestore {
 		return source, name
 	}
-	if o.Kind == state.TaskRestore || o.Kind == state.TaskDrill {
+	if o.Kind == state.TaskRestore || o.Kind == state.TaskRestoreTest {
 		return source, source
 	}
 	return source, o.Service

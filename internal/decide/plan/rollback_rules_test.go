@@ -137,7 +137,7 @@ func TestRollbackRestoresOnlyOnceNoReplacedCodeCanWrite(t *testing.T) {
 		s.StartTask(state.TaskRestore, "a")
 		s.Task.Backup = "db-1"
 	}
-	test := func(s *scene) { s.Task.Kind = state.TaskDrill }
+	test := func(s *scene) { s.Task.Kind = state.TaskRestoreTest }
 	expect("nothing is in the way", "")
 	expect("it is running", "", running)
 	expect("another backup is being restored", "(db.90)", running, func(s *scene) { s.Task.Backup = "db-2" })

@@ -302,8 +302,8 @@ func TestAdoptedOwnerGetsANewSidecar(t *testing.T) {
 	w.runPairs()
 	w.wantsPairs("v1+p1")
 	w.must(state.FinishAdoption{})
-	if least := w.runPairs(); least != 1 || w.Takeovers.Len() > 0 {
-		t.Errorf("%d pairs served, and %d adoptions are unfinished", least, w.Takeovers.Len())
+	if least := w.runPairs(); least != 1 || w.Adoptions.Len() > 0 {
+		t.Errorf("%d pairs served, and %d adoptions are unfinished", least, w.Adoptions.Len())
 	}
 	w.wantsPairs("v1+p1")
 }

@@ -64,7 +64,7 @@ func (r *round) awaitsAdoptionOrder(s state.Service) string {
 	if _, adopting := adoptionFinishing(r.Cluster); !adopting {
 		return ""
 	}
-	if t, _ := r.Cluster.Takeovers.Get(s.Name); t.State == state.TakeoverFinishing {
+	if t, _ := r.Cluster.Adoptions.Get(s.Name); t.State == state.AdoptionFinishing {
 		if why := openJobOf(r.Cluster, s); why != "" {
 			r.Pending[s.Name] = why
 		}
@@ -88,8 +88,8 @@ func (r *round) awaitsAdoptedDependencies(s state.Service) string {
 
 // adoptionFinishing returns since when adopted containers of any service are being replaced.
 func adoptionFinishing(c state.Cluster) (time.Time, bool) {
-	for t := range c.Takeovers.Values() {
-		if t.State == state.TakeoverFinishing && c.Scope() == "" {
+	for t := range c.Adoptions.Values() {
+		if t.State == state.AdoptionFinishing && c.Scope() == "" {
 			return t.Since, true
 		}
 	}

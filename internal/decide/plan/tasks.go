@@ -84,7 +84,7 @@ func taskHost(c state.Cluster, o TaskOrder) (service, host string, err error) {
 	case state.TaskBackup:
 		host, err = backupHost(c, o.Service)
 		return o.Service, host, err
-	case state.TaskDrill:
+	case state.TaskRestoreTest:
 		return restoreTestHost(c, o.Backup)
 	case state.TaskRestore:
 		if swapsStorage(c, o) {
@@ -150,15 +150,15 @@ func restoreTestHost(c state.Cluster, id string) (service, host string, err erro
 	if err != nil {
 		return "", "", err
 	}
-	if err := CanDrill(c.For(b.Service).Spec, b.Service); err != nil {
+	if err := CanTestRestore(c.For(b.Service).Spec, b.Service); err != nil {
 		return "", "", err
 	}
 	return b.Service, host, nil
 }
 
-// CanDrill returns a *Refusal if a service's backups cannot be restore-tested
+// CanTestRestore returns a *Refusal if a service's backups cannot be restore-tested
 // in a dedicated container, and nil otherwise.
-func CanDrill(spec state.Spec, service string) error {
+func CanTestRestore(spec state.Spec, service string) error {
 	db, external := spec.ExternalDatabase(service)
 	if _, ok := spec.Services[service]; !external && !ok {
 		return unavailable("%s is no longer in the compose file", service)

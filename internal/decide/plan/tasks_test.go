@@ -58,7 +58,7 @@ func TestTaskHostForBackupAndRestore(t *testing.T) {
 	} {
 		c.Backups = c.Backups.Put(state.BackupKey(b.Service, b.ID), b)
 	}
-	backup, drill, restore := state.TaskBackup, state.TaskDrill, state.TaskRestore
+	backup, restoreTest, restore := state.TaskBackup, state.TaskRestoreTest, state.TaskRestore
 	for _, tc := range []struct {
 		name          string
 		order         plan.TaskOrder
@@ -70,10 +70,10 @@ func TestTaskHostForBackupAndRestore(t *testing.T) {
 		{"nothing runs", plan.TaskOrder{Kind: backup, Service: "idle"}, "", "", plan.RefusalUnavailable},
 		{"no backups", plan.TaskOrder{Kind: backup, Service: "web"}, "", "", plan.RefusalUnavailable},
 		{"no service", plan.TaskOrder{Kind: backup, Service: "none"}, "", "", plan.RefusalUnknown},
-		{"a drill is done where the backup is", plan.TaskOrder{Kind: drill, Backup: "db-here"}, "db", "a", ""},
-		{"the backup's host is lost", plan.TaskOrder{Kind: drill, Backup: "db-lost"}, "", "", plan.RefusalUnavailable},
-		{"a drill without an image", plan.TaskOrder{Kind: drill, Backup: "crm-1"}, "", "", plan.RefusalUnavailable},
-		{"not found", plan.TaskOrder{Kind: drill, Backup: "none"}, "", "", plan.RefusalUnknown},
+		{"a drill is done where the backup is", plan.TaskOrder{Kind: restoreTest, Backup: "db-here"}, "db", "a", ""},
+		{"the backup's host is lost", plan.TaskOrder{Kind: restoreTest, Backup: "db-lost"}, "", "", plan.RefusalUnavailable},
+		{"a drill without an image", plan.TaskOrder{Kind: restoreTest, Backup: "crm-1"}, "", "", plan.RefusalUnavailable},
+		{"not found", plan.TaskOrder{Kind: restoreTest, Backup: "none"}, "", "", plan.RefusalUnknown},
 		{"a restore is done at its database", plan.TaskOrder{Kind: restore, Backup: "db-here"}, "db", "a", ""},
 		{"from a bucket to another host", plan.TaskOrder{Kind: restore, Backup: "db-bucket", To: "service:other"}, "db", "b", ""},
 		{"from a directory to another host", plan.TaskOrder{Kind: restore, Backup: "db-here", To: "service:other"}, "", "", plan.RefusalUnavailable},

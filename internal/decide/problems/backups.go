@@ -11,12 +11,12 @@ import (
 
 // Backup problems. Only the most severe is reported for each database.
 const (
-	BackupFailed  Key = "backup_failed"
-	BackupDamaged Key = "backup_damaged"
-	DrillFailed   Key = "drill_failed"
-	BackupPartial Key = "backup_partial"
-	PruneFailed   Key = "prune_failed"
-	BackupOverdue Key = "backup_overdue"
+	BackupFailed      Key = "backup_failed"
+	BackupDamaged     Key = "backup_damaged"
+	RestoreTestFailed Key = "drill_failed"
+	BackupPartial     Key = "backup_partial"
+	PruneFailed       Key = "prune_failed"
+	BackupOverdue     Key = "backup_overdue"
 	// BackupUntested means that no backup has passed a restore test and none is
 	// scheduled.
 	BackupUntested Key = "backup_untested"
@@ -187,10 +187,10 @@ func (v View) backupFailure(name string) (Problem, bool) {
 		p.Key = BackupUnrestorable
 		p.Since = last.Ended
 		p.Summary = fmt.Sprintf("backup %s: %s", last.ID, last.Unrestorable)
-	case line.Drill.Count > 0:
-		p.Key = DrillFailed
-		p.Since = line.Drill.Last
-		p.Summary = fmt.Sprintf("the last restore test of %s failed: %s", name, line.Drill.Reason)
+	case line.RestoreTest.Count > 0:
+		p.Key = RestoreTestFailed
+		p.Since = line.RestoreTest.Last
+		p.Summary = fmt.Sprintf("the last restore test of %s failed: %s", name, line.RestoreTest.Reason)
 	case len(last.Missing) > 0:
 		target := slices.Min(slices.Collect(maps.Keys(last.Missing)))
 		p.Key = BackupPartial

@@ -82,9 +82,9 @@ func (v View) spec() (all []Problem) {
 			Summary: fmt.Sprintf("the compose file on %s was rejected, revision %d stays active: %s", h.Name, c.Spec.Revision, h.SpecError),
 		})
 	}
-	for t := range c.Takeovers.Values() {
+	for t := range c.Adoptions.Values() {
 		hosts, found := c.ForeignOf(t.Service)
-		if t.State != state.TakeoverWaiting || len(found) == 0 {
+		if t.State != state.AdoptionWaiting || len(found) == 0 {
 			continue
 		}
 		var names []string

@@ -9,7 +9,7 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Problems of continuous backups. They also use BackupFailed, DrillFailed and PruneFailed.
+// Problems of continuous backups. They also use BackupFailed, RestoreTestFailed and PruneFailed.
 const (
 	// ArchiveFailing means that a running database's WAL does not reach a target.
 	ArchiveFailing Key = "wal_archive_failing"
@@ -56,7 +56,7 @@ func (v View) ContinuousBackup(name string) (Problem, bool) {
 		p.Since = a.Base.Last
 		p.Summary = fmt.Sprintf("the last base backup of %s failed: %s", name, a.Base.Reason)
 	case a.Test.Count > 0:
-		p.Key = DrillFailed
+		p.Key = RestoreTestFailed
 		p.Since = a.Test.Last
 		p.Summary = fmt.Sprintf("the last restore test of the continuous backup of %s failed: %s", name, a.Test.Reason)
 	case running && !current && len(windows) > 0:

@@ -134,7 +134,7 @@ func (v View) secondCopy(name string, spare plan.SpareDisk) (Problem, bool) {
 	}
 	for _, b := range plan.TestedBackup(c, name) {
 		// A backup that no host can read has a problem of its own.
-		_, usual, err := plan.TaskHost(c, plan.TaskOrder{Kind: state.TaskDrill, Backup: b.ID})
+		_, usual, err := plan.TaskHost(c, plan.TaskOrder{Kind: state.TaskRestoreTest, Backup: b.ID})
 		if need := plan.TestFootprint(c, b); err == nil && spare.TestHost(c, b, usual, need) == "" {
 			faults = append(faults, fmt.Sprintf("the restore tests of %s are suspended, because no host that can run them has %s to spare",
 				name, diskspace.Format(need)))
@@ -149,7 +149,7 @@ func (v View) secondCopy(name string, spare plan.SpareDisk) (Problem, bool) {
 // isCopying reports whether a task is writing a temporary copy of data.
 func isCopying(c state.Cluster) bool {
 	for t := range c.Tasks.Values() {
-		if t.Kind == state.TaskDrill || t.Kind == state.TaskRestore {
+		if t.Kind == state.TaskRestoreTest || t.Kind == state.TaskRestore {
 			return true
 		}
 	}

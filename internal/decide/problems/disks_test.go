@@ -58,7 +58,7 @@ func TestSecondCopyThatDoesNotFit(t *testing.T) {
 		b := state.BackupRecord{ID: "db-2", Service: "db", Host: "a", Began: now, Copies: []string{"s3://b"}}
 		v.Cluster.Backups = v.Cluster.Backups.Put(state.BackupKey("db", b.ID), b)
 		if c.testing {
-			v.Cluster.Tasks = v.Cluster.Tasks.Put("db", state.Task{Kind: state.TaskDrill, Service: "db", Host: "a"})
+			v.Cluster.Tasks = v.Cluster.Tasks.Put("db", state.Task{Kind: state.TaskRestoreTest, Service: "db", Host: "a"})
 		}
 		v.Facts = map[string]problems.Facts{"a": {Disk: problems.Disk{Spare: &c.own}}, "b": {Disk: problems.Disk{Spare: &c.other}}}
 		if got := filling(v, "backups of db"); strings.Contains(got, restore) != c.restore || strings.Contains(got, test) != c.all {

@@ -225,13 +225,13 @@ func TestFindProblems(t *testing.T) {
 			[]string{"warning certificate www.example.com: the certificate for www.example.com expires on 2026-04-02"}},
 		{"an expired certificate", func(v *problems.View) { v.Now = now.AddDate(0, 4, 0) },
 			[]string{"error certificate www.example.com: the certificate for www.example.com has expired"}},
-		{"a failed backup", func(v *problems.View) { line(v, state.BackupLine{Backup: failed, Drill: failed}) },
+		{"a failed backup", func(v *problems.View) { line(v, state.BackupLine{Backup: failed, RestoreTest: failed}) },
 			[]string{"warning backups of db: the last backup of db failed: disk full"}},
 		{"a backup that shrank", func(v *problems.View) {
 			r := state.BackupRecord{ID: "db-2", Service: "db", Began: now, Drop: &state.BackupDrop{Previous: "db-1", Rows: 500, InRows: true}}
 			v.Cluster.Backups = v.Cluster.Backups.Put(state.BackupKey("db", r.ID), r)
 		}, []string{"warning backups of db: the backups of db shrank from 500 to 0 rows; pruning is paused"}},
-		{"a failed drill", func(v *problems.View) { line(v, state.BackupLine{Drill: failed}) },
+		{"a failed drill", func(v *problems.View) { line(v, state.BackupLine{RestoreTest: failed}) },
 			[]string{"warning backups of db: the last restore test of db failed: disk full"}},
 		{"a backup that is late", func(v *problems.View) { line(v, state.BackupLine{Next: now.Add(-time.Hour)}) },
 			[]string{"warning backups of db: a backup of db has been overdue since 2026-01-02T02:04:05Z"}},
@@ -309,7 +309,7 @@ func TestFindProblems(t *testing.T) {
 			v.Receivers = map[string]problems.Failure{"ops": {Reason: "status 404"}}
 			raise(v, state.Alert{Key: "notification_failing", Subject: "receiver ops"})
 		}, []string{"warning receiver ops: ops is not receiving notifications: status 404"}},
-		{"the worst comes first", func(v *problems.View) { line(v, state.BackupLine{Drill: failed}); unhealthy(v, 3) }, []string{
+		{"the worst comes first", func(v *problems.View) { line(v, state.BackupLine{RestoreTest: failed}); unhealthy(v, 3) }, []string{
 			"error service web: all 3 instances of web are unhealthy: connection refused",
 			"warning backups of db: the last restore test of db failed: disk full",
 		}},

@@ -130,7 +130,7 @@ func dataRules() map[Key]Rule {
 		BackupFailed:       {},
 		BackupDamaged:      {},
 		BackupUnrestorable: {},
-		DrillFailed:        {},
+		RestoreTestFailed:  {},
 		BackupPartial:      {},
 		MigrationMissing:   {},
 		BackupMissing:      {},

@@ -71,7 +71,7 @@ func Plan(c state.Cluster, spec state.Spec, spare plan.SpareDisk, private bool) 
 			return nil, nil, fmt.Errorf("a token with the rehearse role cannot change the image of %s", db.name)
 		}
 		if db.copy.Container.Image == "" {
-			return nil, nil, plan.CanDrill(spec, db.name)
+			return nil, nil, plan.CanTestRestore(spec, db.name)
 		}
 		if o.Backup, o.Host, err = source(c, db.name, spare); err != nil {
 			return nil, nil, err

@@ -111,8 +111,8 @@ func (d *Discovery) unknown(c state.Cluster) bool {
 // waits reports whether a service is waiting for a decision or for its
 // containers to be gone.
 func waits(c state.Cluster) bool {
-	for t := range c.Takeovers.Values() {
-		if t.State == state.TakeoverWaiting {
+	for t := range c.Adoptions.Values() {
+		if t.State == state.AdoptionWaiting {
 			return true
 		}
 	}

@@ -21,7 +21,7 @@ func AdoptedOn(r Replica, host string) func() map[string]Adopted {
 }
 
 func adoptedOn(c state.Cluster, host string) map[string]Adopted {
-	if c.Takeovers.Len() == 0 {
+	if c.Adoptions.Len() == 0 {
 		return nil
 	}
 	all := map[string]Adopted{}

@@ -251,7 +251,7 @@ func TestReturnedContainersLoseRedirectsBeforeTheLoadBalancerIsRemoved(t *testin
 	h := upgraded(t)
 	h.remove("web-3")
 	h.expect("before the return", "web tcp[1] other[1]; proxy-2 1>100")
-	h.state.Takeovers = h.state.Takeovers.Put("web", state.Takeover{Service: "web", State: state.TakeoverReturned})
+	h.state.Adoptions = h.state.Adoptions.Put("web", state.ServiceAdoption{Service: "web", State: state.AdoptionReturned})
 	h.remove("web-1")
 	h.remove("proxy-2")
 	if err := h.reconcile(t.Context()); err != nil || h.routeAll(t.Context()) != nil || h.running["web"] == nil || len(h.running["web"].config.TCP) != 1 {

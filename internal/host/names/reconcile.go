@@ -90,8 +90,8 @@ func (v view) reliesOnBalancer(service string) bool {
 
 // foreign reports whether docker compose runs a service, whose containers then have the names.
 func (v view) foreign(service string) bool {
-	t, _ := v.Takeovers.Get(service)
-	return t.State == state.TakeoverWaiting || t.State == state.TakeoverReturned
+	t, _ := v.Adoptions.Get(service)
+	return t.State == state.AdoptionWaiting || t.State == state.AdoptionReturned
 }
 
 // shouldBalance reports whether a balanced service needs a load balancer for the instances on this host.

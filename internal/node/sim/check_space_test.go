@@ -30,7 +30,7 @@ func (w *world) checkTestSpace(cmd state.BeginTask) {
 	m := w.machines[w.hostNamed(cmd.Host)]
 	// Other faults can keep the reports from the leader.
 	heard := w.faults == 1 && m.fullReports > 10 && time.Since(m.fullSince) > 10*time.Second && w.harmed.Before(m.fullSince.Add(time.Second))
-	if cmd.Kind == state.TaskDrill && cmd.By == "schedule" && heard && m.host.checkSpace() != nil && m.host.process.Load() != nil {
+	if cmd.Kind == state.TaskRestoreTest && cmd.By == "schedule" && heard && m.host.checkSpace() != nil && m.host.process.Load() != nil {
 		w.fail("test-needs-space", "a restore test of %s starts on %s, whose disk has been full for %s", cmd.Service, cmd.Host, time.Since(m.fullSince))
 	}
 }

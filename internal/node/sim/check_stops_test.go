@@ -55,7 +55,7 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 			continue
 		}
 		// A restore test gives way to other work, and a recovery to the data of a lost host.
-		if now, _ := after.Tasks.Get(t.Service); now.ID != t.ID && finished.ID != t.ID && t.Kind != state.TaskDrill && now.Kind != state.TaskRecover {
+		if now, _ := after.Tasks.Get(t.Service); now.ID != t.ID && finished.ID != t.ID && t.Kind != state.TaskRestoreTest && now.Kind != state.TaskRecover {
 			w.fail("task-not-displaced", "%s ends the %s %s", short(cmd), t.Kind, t.ID)
 		}
 	}

@@ -90,7 +90,7 @@ func (r backupRunner) carryOut(ctx context.Context, c state.Cluster, t state.Tas
 	case err != nil:
 	case t.Kind == state.TaskBackup:
 		cmd.Record, err = r.backUp(ctx, c, t)
-	case t.Kind == state.TaskDrill:
+	case t.Kind == state.TaskRestoreTest:
 		_, err = r.read(ctx, c, t)
 	case t.Kind == state.TaskRestore:
 		err = r.restore(ctx, c, t)

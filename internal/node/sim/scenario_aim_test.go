@@ -181,7 +181,7 @@ func operationsOf(c state.Cluster) (all []operation) {
 		}
 	}
 	for t := range c.Tasks.Values() {
-		if home, _ := c.Homes.Get(t.Service); t.Kind != state.TaskPrune && t.Kind != state.TaskDrill {
+		if home, _ := c.Homes.Get(t.Service); t.Kind != state.TaskPrune && t.Kind != state.TaskRestoreTest {
 			all = append(all, operation{string(t.Kind), t.Host, home.Host})
 		}
 	}

@@ -63,7 +63,7 @@ func attachData(w *world) hooks {
 	notes := w.t.TempDir()
 	return hooks{
 		actions: map[string]func(step){
-			"backup": d.backUp, "verify": d.onBackup(state.TaskDrill), "restore": d.onBackup(state.TaskRestore),
+			"backup": d.backUp, "verify": d.onBackup(state.TaskRestoreTest), "restore": d.onBackup(state.TaskRestore),
 			"start-over": d.startOver, "regret": d.regret, "prune": d.pruneNow,
 			"rollback-with-data": func(st step) { d.rollBackWithData(uint64(st.n)) },
 			"move":               d.move, "recover": d.recoverHost, "switch": d.switchPrimary, "failover": d.failOver,

@@ -87,6 +87,14 @@ func nullable(s *Schema) *Schema {
 
 var notInName = regexp.MustCompile(`[^\w.]+`)
 
+// schemaName returns the name of a type's schema. Generated clients use these names, so a type that gets
+// another name in Go keeps its published name here.
+func schemaName(t reflect.Type) string {
+	name := notInName.ReplaceAllString(strings.TrimPrefix(path.Base(t.PkgPath())+"."+t.Name(), "api."), "_")
+	published := map[string]string{"Adoptions": "Takeover", "state.ServiceAdoption": "state.Takeover"}
+	return cmp.Or(published[name], name)
+}
+
 // object returns a reference for a named struct type, and the schema itself otherwise.
 func (d deriver) object(t reflect.Type) *Schema {
 	object := &Schema{Type: "object", Properties: map[string]*Schema{}}
@@ -94,7 +102,7 @@ func (d deriver) object(t reflect.Type) *Schema {
 		d.addFields(object, t, d.require)
 		return object
 	}
-	name := notInName.ReplaceAllString(strings.TrimPrefix(path.Base(t.PkgPath())+"."+t.Name(), "api."), "_")
+	name := schemaName(t)
 	if _, seen := d.named[name]; !seen {
 		d.named[name] = object
 		d.addFields(object, t, d.require)

@@ -362,9 +362,9 @@ func backup(e state.Event) string {
 		return fmt.Sprintf("%s was backed up as %s, but not to %s", e.Service, e.Object, strings.Join(missing, ", "))
 	case state.EventBackupFailed:
 		return fmt.Sprintf("the backup of %s failed: %s; %s", e.Service, e.Reason, retry(e))
-	case state.EventDrillPassed:
+	case state.EventRestoreTestPassed:
 		return fmt.Sprintf("%s passed its restore test: %s", e.Object, e.Detail)
-	case state.EventDrillFailed:
+	case state.EventRestoreTestFailed:
 		switch {
 		case e.Target != "":
 			return fmt.Sprintf("the copy of %s in %s is damaged: %s", e.Object, e.Target, e.Reason)

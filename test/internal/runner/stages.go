@@ -39,20 +39,20 @@ type stage struct {
 func tools() map[string]string {
 	const fixture, traces = "writes a fixture", "needs request traces; see make test-traces"
 	return map[string]string{
-		"autoscale.TestTraces":                                  traces,
-		"internal/decide/plan.TestPoolTraces":                        traces,
-		"internal/project/compose.TestThirdPartyComposeFiles":         "needs compose files; see make test-compose-files",
-		"internal/ingress/certs.TestHook":                             "is the DNS hook of other tests",
-		"backup/dump.TestPostgresOfAnotherRelease":              "runs in a container of the stage databases-across",
-		"test/e2e.TestRehearsalOfMajorUpgrade":                  "runs in the stage databases-postgres18",
-		"internal/state.TestWriteTheLogOfTakeovers":           fixture,
+		"autoscale.TestTraces":                                traces,
+		"internal/decide/plan.TestPoolTraces":                 traces,
+		"internal/project/compose.TestThirdPartyComposeFiles": "needs compose files; see make test-compose-files",
+		"internal/ingress/certs.TestHook":                     "is the DNS hook of other tests",
+		"backup/dump.TestPostgresOfAnotherRelease":            "runs in a container of the stage databases-across",
+		"test/e2e.TestRehearsalOfMajorUpgrade":                "runs in the stage databases-postgres18",
+		"internal/state.TestWriteAdoptionLog":                 fixture,
 		"internal/state.TestWriteStoreLog":                    fixture,
 		"internal/state.TestWriteRollbackLog":                 fixture,
 		"internal/state.TestWriteDropLog":                     fixture,
 		"internal/state.TestWritePruningLog":                  fixture,
 		"internal/state.TestCertificateCommandsKeepTheirForm": fixture,
-		"test/e2e.TestRecordStoredBackups":                      fixture,
-		"test/upgrade.TestRecordFixture":                        fixture,
+		"test/e2e.TestRecordStoredBackups":                    fixture,
+		"test/upgrade.TestRecordFixture":                      fixture,
 	}
 }
 

@@ -106,7 +106,7 @@ func partial(end api.TaskAnswer) error {
 
 // TaskName returns the name that users see for a kind of task.
 func TaskName(kind state.TaskKind) string {
-	if kind == state.TaskDrill {
+	if kind == state.TaskRestoreTest {
 		return "restore test"
 	}
 	return string(kind)

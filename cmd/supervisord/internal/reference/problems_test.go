@@ -90,7 +90,7 @@ func kinds() map[problems.Key]string {
 		problems.BackupFailed:        "the last backup failed",
 		problems.BackupDamaged:       "the last backup cannot be restored",
 		problems.BackupUnrestorable:  "the database or its account does not allow a restore in place",
-		problems.DrillFailed:         "the last restore test failed",
+		problems.RestoreTestFailed:   "the last restore test failed",
 		problems.MigrationMissing:    "restored data lacks a migration of the active revision, or may lack one",
 		problems.BackupMissing:       "stored backups or WAL have vanished, or are at a former S3 endpoint",
 		problems.BackupPartial:       "a backup is missing from one of its targets",

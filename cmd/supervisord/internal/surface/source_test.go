@@ -1,17 +1,20 @@
 package surface_test
 
 import (
+	"encoding/json"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,6 +22,7 @@ import (
 	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
+	"github.com/supervisord/supervisord/internal/server/openapi"
 )
 
 const root = "../../../.."
@@ -77,7 +81,7 @@ var (
 // routes returns the API's patterns without the names of their wildcards, which
 // clients do not see.
 func routes(t *testing.T) (entries []string) {
-	inspect(t, "supervisor/api", func(_ string, n ast.Node) bool {
+	inspect(t, "internal/server", func(_ string, n ast.Node) bool {
 		if s := literal(n); routePattern.MatchString(s) {
 			entries = append(entries, wildcard.ReplaceAllString(s, "{"))
 		}
@@ -86,14 +90,14 @@ func routes(t *testing.T) (entries []string) {
 	return entries
 }
 
-// jsonFields returns the JSON names in all exported types, which the API serves and
-// the state stores. Unexported types may be renamed, so their fields are listed under
-// "cli" or "api" without a type.
-func jsonFields(t *testing.T) (entries []string) {
-	eachJSONField(t, func(_, name string, _ *ast.Field) { entries = append(entries, name) })
-	return entries
+// isServed reports whether the API or --json prints types of a package.
+func isServed(pkg string) bool {
+	served := []string{"api", "autoscale", "backup", "capacity", "diff", "exchange", "plan", "problems", "rehearsal", "series", "state"}
+	return slices.Contains(served, path.Base(pkg))
 }
 
+// eachJSONField visits the JSON names in the exported types of the served packages. Other types may be renamed,
+// so the fields of those in the CLI and the server are listed under "cli" or "api" without a type.
 func eachJSONField(t *testing.T, visit func(pkg, name string, field *ast.Field)) {
 	add := func(pkg, owner string, n ast.Node) {
 		ast.Inspect(n, func(n ast.Node) bool {
@@ -109,14 +113,14 @@ func eachJSONField(t *testing.T, visit func(pkg, name string, field *ast.Field))
 	inspect(t, ".", func(pkg string, n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.TypeSpec:
-			if n.Name.IsExported() && !strings.Contains(pkg, "internal") {
-				add(pkg, pkg+"."+n.Name.Name, n)
+			if n.Name.IsExported() && isServed(pkg) {
+				add(pkg, path.Base(pkg)+"."+n.Name.Name, n)
 				return false
 			}
 		case *ast.StructType:
 			if strings.HasPrefix(pkg, "cmd/") {
 				add(pkg, "cli", n)
-			} else if strings.HasPrefix(pkg, "supervisor/api") && pkg != "internal/server/openapi" {
+			} else if pkg == "supervisor/api" || pkg == "internal/server" {
 				add(pkg, "api", n)
 			}
 		}
@@ -142,20 +146,35 @@ func metrics(t *testing.T) (entries []string) {
 			entries = append(entries, m[1]+" has label "+label)
 		}
 	}
+	for _, page := range []string{"/metrics", "/metrics/cluster"} {
+		for _, m := range servedMetric.FindAllStringSubmatch(string(get(t, page)), -1) {
+			entries = append(entries, m[1]+" is on "+page)
+		}
+	}
+	return entries
+}
+
+// get returns the response of the example cluster.
+func get(t *testing.T, page string) []byte {
+	t.Helper()
 	backend := apitest.Example()
 	backend.Certify()
 	h, err := server.Handler(backend.API(), server.Options{Log: slog.New(slog.DiscardHandler), Now: backend.Now, Trusted: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"/metrics", "/metrics/cluster"} {
-		w := httptest.NewRecorder()
-		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, page, nil))
-		for _, m := range servedMetric.FindAllStringSubmatch(w.Body.String(), -1) {
-			entries = append(entries, m[1]+" is on "+page)
-		}
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, page, nil))
+	return w.Body.Bytes()
+}
+
+// schemaNames returns the names in the OpenAPI document, which generated clients give to their types.
+func schemaNames(t *testing.T) []string {
+	var document openapi.Document
+	if err := json.Unmarshal(get(t, "/v1/openapi.json"), &document); err != nil {
+		t.Fatal(err)
 	}
-	return entries
+	return slices.Collect(maps.Keys(document.Components.Schemas))
 }
 
 func composeKeys(*testing.T) (entries []string) {

@@ -24,7 +24,7 @@ func surfaces() map[string]func(*testing.T) []string {
 		"variables":         variables,
 		"exit-codes":        exitCodes,
 		"routes":            routes,
-		"json-fields":       jsonFields,
+		"schema-names":      schemaNames,
 		"json-types":        jsonTypes,
 		"enumerated-values": enumeratedValues,
 		"flag-defaults":     flagDefaults,

@@ -63,7 +63,7 @@ func (d declarations) jsonType(pkg string, e ast.Expr) string {
 	return "any"
 }
 
-// jsonTypes returns the type of each entry of jsonFields.
+// jsonTypes returns the type of each JSON field.
 func jsonTypes(t *testing.T) (entries []string) {
 	d := declared(t)
 	eachJSONField(t, func(pkg, name string, field *ast.Field) {
@@ -81,11 +81,11 @@ func jsonTypes(t *testing.T) (entries []string) {
 func enumeratedValues(t *testing.T) (entries []string) {
 	inspect(t, ".", func(pkg string, n ast.Node) bool {
 		spec, ok := n.(*ast.ValueSpec)
-		if !ok || len(spec.Values) != 1 || !spec.Names[0].IsExported() || strings.Contains(pkg, "internal") {
+		if !ok || len(spec.Values) != 1 || !spec.Names[0].IsExported() || !isServed(pkg) {
 			return true
 		}
 		if name, ok := spec.Type.(*ast.Ident); ok && name.IsExported() && literal(spec.Values[0]) != "" {
-			entries = append(entries, pkg+"."+name.Name+" "+literal(spec.Values[0]))
+			entries = append(entries, path.Base(pkg)+"."+name.Name+" "+literal(spec.Values[0]))
 		}
 		return true
 	})

@@ -117,7 +117,7 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 				verified.Text = text.HeadRunes(verified.Text, maxFailureWidth-1)
 			}
 		case b.Restorable:
-			verified = console.Cell{Text: fmt.Sprintf("yes, in %.1fs", b.DrillSeconds), As: console.Good}
+			verified = console.Cell{Text: fmt.Sprintf("yes, in %.1fs", b.RestoreTestSeconds), As: console.Good}
 		}
 		copies := console.Cell{Text: strings.Join(b.Copies, ", ")}
 		if b.Partial {

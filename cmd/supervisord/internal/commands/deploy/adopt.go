@@ -77,7 +77,7 @@ func Adopt(e cli.Env) *cobra.Command {
 }
 
 func (f *adoptFlags) show(ctx context.Context, client *api.Client, only []string, named map[string]string) error {
-	t, err := client.Takeover(ctx, named)
+	t, err := client.Adoptions(ctx, named)
 	if err != nil {
 		return err
 	}
@@ -124,8 +124,8 @@ func (f *adoptFlags) startBeside(ctx context.Context, client *api.Client, servic
 	if f.JSON {
 		return console.JSON(f.Out, t)
 	}
-	for _, one := range t.Takeovers {
-		if one.State == state.TakeoverIgnored && (len(services) == 0 || slices.Contains(services, one.Service)) {
+	for _, one := range t.Adoptions {
+		if one.State == state.AdoptionIgnored && (len(services) == 0 || slices.Contains(services, one.Service)) {
 			f.Screen().Printf("%s starts alongside its existing containers\n", one.Service)
 		}
 	}

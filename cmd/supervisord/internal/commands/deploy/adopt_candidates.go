@@ -9,7 +9,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-func printCandidates(s console.Screen, t api.Takeover) {
+func printCandidates(s console.Screen, t api.Adoptions) {
 	if len(t.Candidates) == 0 {
 		s.Paragraph(fmt.Sprintf("no running docker compose containers found for project %s (the compose file's name key, or its directory name). To adopt a single container, use --container NAME=SERVICE", t.Project), console.Plain)
 		return

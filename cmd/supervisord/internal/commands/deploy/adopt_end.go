@@ -106,7 +106,7 @@ func notGivenBack(how api.Decide, all []state.Instance) string {
 
 // end waits until missing reports nothing, unless --detach is set, and prints
 // the result.
-func end(ctx context.Context, client *api.Client, w *progress.Watch, t api.Takeover, done string, missing func([]state.Instance) string) error {
+func end(ctx context.Context, client *api.Client, w *progress.Watch, t api.Adoptions, done string, missing func([]state.Instance) string) error {
 	if w.Detach {
 		done = "started; supervisord status shows the progress"
 	} else if err := w.Until(ctx, client, t.LastEvent, func(all []state.Instance) (string, error) { return missing(all), nil }); err != nil {

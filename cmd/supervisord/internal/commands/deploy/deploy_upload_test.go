@@ -1,4 +1,4 @@
-package deploy
+package deploy_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands"
+	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands/deploy"
 	"github.com/supervisord/supervisord/internal/base/imagestream"
 	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
@@ -48,9 +49,9 @@ func TestUploadChecksThePlatformAndFallsBackToAllLayers(t *testing.T) {
 	}
 	server := httptest.NewServer(h)
 	defer server.Close()
-	deploy := func(platform string, wantCode int, want string) {
+	upload := func(platform string, wantCode int, want string) {
 		t.Helper()
-		if _, err := buildAll(t.Context(), buildOptions{File: file, Platform: platform, Tell: func(string, string) {}}); err != nil {
+		if _, err := deploy.BuildAll(t.Context(), deploy.BuildOptions{File: file, Platform: platform, Tell: func(string, string) {}}); err != nil {
 			t.Fatal(err)
 		}
 		var out strings.Builder
@@ -59,8 +60,8 @@ func TestUploadChecksThePlatformAndFallsBackToAllLayers(t *testing.T) {
 			t.Errorf("exit code %d, want %d and %q: %s", code, wantCode, want, &out)
 		}
 	}
-	deploy("linux/s390x", 4, "the image is for linux/s390x")
-	deploy("", 0, "2 of 2 layers")
+	upload("linux/s390x", 4, "the image is for linux/s390x")
+	upload("", 0, "2 of 2 layers")
 	c, _ := example.Current()
 	if image := c.Spec.Services["backend"].Container.Image; c.Spec.Revision != 2 || !strings.HasPrefix(image, repository+":1-") {
 		t.Errorf("revision %d has the image %s", c.Spec.Revision, image)
