@@ -81,15 +81,15 @@ func onRequest(t test) bool { return t.onRequest }
 // The kinds of packages.
 const (
 	// pure packages have no concurrency. The race detector would only slow them down.
-	pure = `autoscale(/.*)?|cmd/supervisord(/internal/(kubernetes|reference|surface))?|internal/(imagestream|logfilter|quote)|` +
-		`lbconfig(/accesslog)?|test/compat(/.*)?|supervisor/(api/internal/scalekeys|capacity|compose|compose/draft|compose/values|` +
-		`internal/(diff|postgres/failover|symptoms)|plan|problems|seal|state|wording)`
+	pure = `autoscale(/.*)?|cmd/supervisord(/internal/(kubernetes|reference|surface))?|lbconfig(/accesslog)?|test/compat(/.*)?|` +
+		`internal/(base/(imagestream|logfilter|text)|cluster/seal|data/failover|decide/.*|project/(compose|draft)|state(/wording)?)`
 	// commands runs with the pure packages too, because it skips its CPU-bound scripts under the race detector.
-	commands = `cmd/supervisord/internal/commands`
+	commands = `cmd/supervisord/internal/commands(/.*)?`
 	// concurrent packages own most goroutines that share the daemon's data. The gate runs them under the race detector.
-	concurrent = `backup(/sink)?|raftstore(/wire)?|supervisor/(agent|api|appmetric|balance|certs|databases|health|history|images|` +
-		`instances|lead|listen|membership|network|notify|peer|relay|release|replica|sample|session|tasks|telemetry|` +
-		`internal/(daemon|names|node|pool|ingress/(wake|domains/keeper)|postgres/(locks|pitr|standby)))`
+	concurrent = `backup(/sink)?|raftstore(/wire)?|supervisor(/api)?|internal/(node|server(/(listen|notify))?|helper/relay|` +
+		`data/(locks|pitr|standby|tasks)|ingress/(balance|callback|certs|customers)|project/deploy|` +
+		`host/(agent|images|instances|names|network)|observe/(appmetric|databases|health|history|sample|telemetry)|` +
+		`cluster/(lead|membership|peer|pool|replica|session))`
 	// simulation runs entire clusters in virtual time.
 	simulation = replay.Package
 	// endToEnd packages run entire installations on this machine.

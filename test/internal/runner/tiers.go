@@ -155,7 +155,7 @@ func platformStages(c catalog) (all []stage) {
 	for _, image := range []string{"debian13", "newest", "redis8", "postgres18", "across"} {
 		all = append(all, stage{
 			name: "databases-" + image, setup: []string{".ci/databases " + image},
-			reads: `(backup/dump|supervisor/internal/postgres|test/e2e|test/hosts)/.*`,
+			reads: `(backup/dump|internal/data|test/e2e|test/hosts)/.*`,
 		})
 	}
 	return all
