@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/cluster/membership"
 	"github.com/supervisord/supervisord/internal/data/locks"
 	"github.com/supervisord/supervisord/internal/data/pitr"
@@ -33,7 +34,7 @@ type pairEngine struct{ databaseContainers }
 
 // StartHelper implements standby.Engine.
 func (e pairEngine) StartHelper(ctx context.Context, owner string, spec state.Container) (id string, err error) {
-	name := state.TempName(owner)
+	name := tempname.New(owner)
 	return e.Engine.StartScratch(ctx, docker.Scratch{Task: owner, Name: name, Spec: spec, Keep: true})
 }
 

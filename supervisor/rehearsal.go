@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/data/sandbox"
 	"github.com/supervisord/supervisord/internal/data/tasks"
@@ -54,7 +55,7 @@ func (c sandboxContainers) WithCopy(
 
 // StartJob implements sandbox.Containers.
 func (c sandboxContainers) StartJob(ctx context.Context, task, copyID string, spec state.Container) (string, error) {
-	return c.StartScratch(ctx, docker.Scratch{Task: task, Name: state.TempName("rehearsal-job"), Spec: spec, Joins: copyID})
+	return c.StartScratch(ctx, docker.Scratch{Task: task, Name: tempname.New("rehearsal-job"), Spec: spec, Joins: copyID})
 }
 
 // migrationBackend rehearses the migrations of deploys.

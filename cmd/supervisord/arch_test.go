@@ -30,10 +30,10 @@ func ownedBy() map[string][]string {
 		"github.com/cpuguy83/dockercfg":       {"internal/host/docker"},
 		"github.com/docker/go-connections":    {"internal/host/docker"},
 		"github.com/shirou/gopsutil":          {"internal/observe/sample"},
-		"github.com/compose-spec":             {"internal/project/compose", "internal/decide/filekeys"},
+		"github.com/compose-spec":             {"internal/project/compose", "internal/project/draft", "internal/decide/filekeys"},
 		"github.com/google/renameio":          {"internal/base/durable", "test/internal/clocktest"},
 		"github.com/fsnotify":                 {"internal/project/watch"},
-		"go.yaml.in/yaml":                     {"internal/project/compose", "test/internal/mutants", "internal/decide/filekeys"},
+		"go.yaml.in/yaml":                     {"internal/project/compose", "internal/project/draft", "test/internal/mutants", "internal/decide/filekeys"},
 		"github.com/prometheus/client_golang": {"internal/server"},
 		"github.com/prometheus/client_model":  {"internal/observe/appmetric"},
 		"github.com/prometheus/common":        {"internal/observe/appmetric"},
@@ -201,7 +201,7 @@ func purityRule(s source) []string {
 		}
 	}
 	found = append(found, s.uses("time", "Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep")...)
-	found = append(found, s.uses(module+"/internal/ctxtime", "Sleep", "WithStall")...)
+	found = append(found, s.uses(module+"/internal/base/ctxtime", "Sleep", "WithStall")...)
 	ast.Inspect(s.tree, func(n ast.Node) bool {
 		switch n.(type) {
 		case *ast.GoStmt:
@@ -369,7 +369,7 @@ func TestArchitectureRulesCanFail(t *testing.T) {
 			"certmagic elsewhere", "dependencies", "supervisor", "a.go",
 			`import "github.com/caddyserver/certmagic"`, "only internal/ingress/certs may import",
 		},
-		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only internal/project/compose and test/"},
+		{"YAML elsewhere", "dependencies", "cmd/supervisord", "a.go", `import "go.yaml.in/yaml/v4"`, "only internal/project/compose and "},
 		{
 			"Prometheus elsewhere", "dependencies", "supervisor", "a.go",
 			`import "github.com/prometheus/client_golang/prometheus"`, "only internal/server may import",

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"net"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -16,7 +16,7 @@ func RefersTo(spec Spec, service, database string) bool {
 		}
 	}
 	for _, external := range spec.Databases {
-		if name, _, err := net.SplitHostPort(external.Address); err == nil && external.Name == database {
+		if name := (&url.URL{Host: external.Address}).Hostname(); name != "" && external.Name == database {
 			host = name
 		}
 	}

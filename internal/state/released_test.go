@@ -153,7 +153,9 @@ func typeName(t reflect.Type) string {
 		// autoscale.PerMetric has a JSON field for each element.
 		return fmt.Sprintf("[%d]%s", t.Len(), typeName(t.Elem()))
 	}
-	return importPath.ReplaceAllString(t.String(), "")
+	// The lists have the names that the types had in their release.
+	released := strings.NewReplacer("state.ServiceAdoption", "state.Takeover", "state.AdoptionState", "state.TakeoverState")
+	return released.Replace(importPath.ReplaceAllString(t.String(), ""))
 }
 
 // requiredFormat returns the format that CanPropose requires for a command or for a field of a spec.

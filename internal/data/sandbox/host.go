@@ -16,6 +16,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/base/diskspace"
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/internal/decide/rehearsal"
 	"github.com/supervisord/supervisord/internal/state"
@@ -81,7 +82,7 @@ type run struct {
 
 // Run carries out an order. It does not call send concurrently.
 func (h *Host) Run(ctx context.Context, o rehearsal.Order, send func(rehearsal.Update)) (rehearsal.Database, error) {
-	r := &run{Host: h, order: o, task: state.TempName("rehearsal"), service: o.Database.Name, send: send}
+	r := &run{Host: h, order: o, task: tempname.New("rehearsal"), service: o.Database.Name, send: send}
 	r.progress.Enter(rehearsal.PhaseQueued)
 	var ticker sync.WaitGroup
 	defer ticker.Wait()

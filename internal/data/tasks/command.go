@@ -12,6 +12,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/redact"
@@ -90,7 +91,7 @@ func (f commandFormat) extract(ctx context.Context, w *work, r restoration, a ar
 	s := r.service
 	check := w.task.Kind == state.TaskRestoreTest
 	w.progress.Enter("start")
-	id, err := f.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: state.TempName("restore"), Spec: s.Container, Storage: storage})
+	id, err := f.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("restore"), Spec: s.Container, Storage: storage})
 	if err != nil {
 		return serverError{err}
 	}
@@ -173,7 +174,7 @@ func (k storageKind) checkFiles(ctx context.Context, w *work, s state.Service, s
 	spec := s.Container
 	spec.Entrypoint = argv
 	spec.Command = []string{}
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: state.TempName("drill"), Spec: spec, Storage: storage})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("drill"), Spec: spec, Storage: storage})
 	if err != nil {
 		return serverError{err}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
@@ -42,7 +43,7 @@ func (k dumpKind) test(ctx context.Context, c state.Cluster, w *work, cmd *state
 // container.
 func (k dumpKind) tryRestore(ctx context.Context, s state.Service, w *work, a archive) (detail string, err error) {
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: state.TempName("drill"), Spec: s.Container})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("drill"), Spec: s.Container})
 	if err != nil {
 		return "", serverError{err}
 	}
@@ -234,7 +235,7 @@ type recovered struct {
 // container of the service.
 func (k dumpKind) fillData(ctx context.Context, w *work, s state.Service) (got recovered, err error) {
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: state.TempName("recover"), Spec: s.Container, Keep: true})
+	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("recover"), Spec: s.Container, Keep: true})
 	if err != nil {
 		return got, err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/data/pitr"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -108,7 +109,7 @@ func (k walKind) recover(ctx context.Context, c state.Cluster, w *work, cmd *sta
 // selects, and shuts the server down cleanly.
 func (k walKind) replay(ctx context.Context, c state.Cluster, w *work, r *pitr.Replay, service state.Service, s Scratch) (detail string, err error) {
 	s.Task = w.task.ID
-	s.Name = state.TempName("replay")
+	s.Name = tempname.New("replay")
 	s.Spec = service.Container
 	container := &replayContainer{tools: k.hostTools, scratch: s}
 	defer func() {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/supervisord/supervisord/backup"
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/internal/state"
@@ -276,7 +277,7 @@ func (k storageKind) tryRestore(ctx context.Context, s state.Service, w *work, a
 	}
 	var storage []state.Mount
 	for _, m := range r.places {
-		v := state.Volume{Name: state.TempName("drill")}
+		v := state.Volume{Name: tempname.New("drill")}
 		if err := k.storage.CreateVolume(ctx, v, w.task.ID); err != nil {
 			return "", serverError{err}
 		}

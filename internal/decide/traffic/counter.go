@@ -2,7 +2,6 @@ package traffic
 
 import (
 	"bytes"
-	"net/http"
 	"strconv"
 	"time"
 
@@ -109,7 +108,7 @@ func count(c *accesslog.Counts, status int, last accesslog.Attempt) {
 	case status != statusClientClosed && class >= 0 && class < len(c.Classes):
 		c.Requests++
 		c.Classes[class]++
-		if status >= http.StatusInternalServerError {
+		if status >= 500 {
 			c.Errors++
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"net/netip"
 	"slices"
 	"unicode"
@@ -71,7 +70,8 @@ func (t *Ranking) Count(by string, e accesslog.Entry, line []byte) {
 		g.Requests = 1
 		g.Seconds += attempt.Took.Seconds()
 	}
-	if g.Requests == 0 || e.Status == http.StatusSwitchingProtocols {
+	const switchingProtocols = 101
+	if g.Requests == 0 || e.Status == switchingProtocols {
 		return
 	}
 	g.Name = text.Head(text.Printable(cmp.Or(nameOf(by, e), "-"), unicode.ReplacementChar), maxGroupName)

@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/volume"
 	"github.com/docker/docker/pkg/stdcopy"
 
+	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -98,7 +99,7 @@ func helperHostname() (string, error) {
 func (e *Engine) createHelper(ctx context.Context, h HelperSpec) (id string, err error) {
 	short, cancel := e.withTimeout(ctx)
 	defer cancel()
-	h.Name = state.TempName("data")
+	h.Name = tempname.New("data")
 	if h.Config, err = maskImageLabels(short, e, h.Config); err != nil {
 		return "", err
 	}

@@ -91,7 +91,7 @@ var notInName = regexp.MustCompile(`[^\w.]+`)
 // another name in Go keeps its published name here.
 func schemaName(t reflect.Type) string {
 	name := notInName.ReplaceAllString(strings.TrimPrefix(path.Base(t.PkgPath())+"."+t.Name(), "api."), "_")
-	published := map[string]string{"Adoptions": "Takeover", "state.ServiceAdoption": "state.Takeover"}
+	published := map[string]string{"Adoptions": "Takeover", "state.ServiceAdoption": "state.Takeover", "server.autoscaleEdit": "autoscaleEdit"}
 	return cmp.Or(published[name], name)
 }
 

@@ -42,7 +42,7 @@ func metrics(t *testing.T) string {
 
 func exported(t *testing.T) map[string]metric {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(root, "supervisor/api/*.go"))
+	files, err := filepath.Glob(filepath.Join(root, "internal/server/*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
