@@ -83,20 +83,3 @@ func BenchmarkGather(b *testing.B) {
 		}
 	}
 }
-
-// BenchmarkSimulate measures a day of frames at one per second.
-func BenchmarkSimulate(b *testing.B) {
-	frames := make([]Frame, 24*60*60)
-	for i := range frames {
-		frames[i] = Frame{At: now().Add(time.Duration(i) * time.Second), Counted: 4, Use: Use{CPU: 0.25 + 0.25*float64(i%3600)/3600}}
-	}
-	for b.Loop() {
-		n := 0
-		for range Simulate(policy(), slices.Values(frames)) {
-			n++
-		}
-		if n != len(frames) {
-			b.Fatal(n)
-		}
-	}
-}

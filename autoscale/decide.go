@@ -24,9 +24,6 @@ const (
 //
 // It makes a few passes over Policy.Span of frames.
 func Decide(input Input) Decision {
-	if input.Policy.usesDeprecated() {
-		return decideDeprecated(input)
-	}
 	c := consider(input)
 	c.byLoad()
 	c.foresee()

@@ -51,10 +51,6 @@ type Decision struct {
 	Scheduled Scheduled `json:"scheduled,omitzero"`
 	// Until is the end of the cooldown if Reason is ReasonCooldown.
 	Until time.Time `json:"until,omitzero"`
-	// CPU and Memory are set only for a policy that has CPU or Memory.
-	//
-	// Deprecated: Use Measures.
-	CPU, Memory Measure `json:"-"`
 }
 
 // Basis holds the observations behind a decision. It is zero in decisions of earlier

@@ -3,8 +3,7 @@
 // [Gather] turns the samples of a service's instances into one [Frame] per
 // tick. [Decide] takes the recent frames and the [Policy] and returns a
 // [Decision], which [Decision.Sentence] describes in words. A [Record] holds a
-// decision with its complete input, and [Replay] recomputes it. [Simulate] runs
-// recorded frames through another policy.
+// decision with its complete input, and [Replay] recomputes it.
 //
 // The package is pure. It never reads a clock, a file or a socket, starts no
 // goroutines, retains no state between calls, and has no notion of containers

@@ -32,7 +32,6 @@ func Gather(at time.Time, p Policy, members []Member, samples map[string]Sample)
 			continue
 		}
 		s, ok := samples[m.ID]
-		s.Use = orDeprecated(s.Use, s.CPU, s.Memory)
 		if !ok || at.Sub(s.At) > staleAfter(p.SampleEvery) || !s.sane() {
 			f.Missing++
 			continue
@@ -67,9 +66,6 @@ func Gather(at time.Time, p Policy, members []Member, samples map[string]Sample)
 	f.CheckCPU = checks.mean(f.Counted)
 	if use[CPU] > 0 {
 		f.CPUs = float64(cores) / float64(use[CPU])
-	}
-	if p.usesDeprecated() {
-		f.CPU, f.Memory = f.Use[CPU], f.Use[Memory]
 	}
 	return f
 }

@@ -27,10 +27,6 @@ type Sample struct {
 	// TCP sockets. They show whether it is idle, and decide which instance leaves. Both are 0 if not measured.
 	Jobs    int `json:"jobs,omitempty"`
 	Sockets int `json:"sockets,omitempty"`
-	// CPU and Memory are used if Use is zero.
-	//
-	// Deprecated: Use Use.
-	CPU, Memory float64 `json:"-"`
 }
 
 // Member is one instance of the service that is ready to serve.
@@ -79,10 +75,6 @@ type Frame struct {
 	// Blind is set if some load balancers, or some instances that supply the
 	// application metric, have not reported, so the real load may be higher.
 	Blind bool `json:"blind,omitzero"`
-	// CPU and Memory are set and read only with a policy that has CPU or Memory.
-	//
-	// Deprecated: Use Use.
-	CPU, Memory float64 `json:"-"`
 }
 
 // AtLimit reports whether the instances use all the CPU that their limit

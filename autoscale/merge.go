@@ -22,7 +22,7 @@ func Merge(every time.Duration, parts ...[]Frame) []Frame {
 			k := f.At.UnixNano() / int64(every)
 			intervals[k] = true
 			if was, ok := newest[n][k]; !ok || !f.At.Before(was.At) {
-				newest[n][k] = f.withUse()
+				newest[n][k] = f
 			}
 		}
 	}
@@ -70,7 +70,7 @@ func Merge(every time.Duration, parts ...[]Frame) []Frame {
 		whole.CheckCPU = checks.mean(whole.Counted)
 		merged = append(merged, whole)
 	}
-	return fillDeprecated(merged, parts)
+	return merged
 }
 
 func (f *Frame) addCounts(part *Frame) {

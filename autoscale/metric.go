@@ -195,7 +195,6 @@ type (
 
 // MarshalJSON encodes the bands inline with the other fields.
 func (p Policy) MarshalJSON() ([]byte, error) {
-	p.Bands = orDeprecated(p.Bands, p.CPU, p.Memory)
 	return encode(plainPolicy(p))
 }
 
@@ -206,7 +205,6 @@ func (p *Policy) UnmarshalJSON(data []byte) error {
 
 // MarshalJSON encodes Use inline with the other fields.
 func (s Sample) MarshalJSON() ([]byte, error) {
-	s.Use = orDeprecated(s.Use, s.CPU, s.Memory)
 	return encode(plainSample(s))
 }
 
@@ -215,7 +213,6 @@ func (s *Sample) UnmarshalJSON(data []byte) error { return decode(data, (*plainS
 
 // MarshalJSON encodes Use inline with the other fields.
 func (f Frame) MarshalJSON() ([]byte, error) {
-	f.Use = orDeprecated(f.Use, f.CPU, f.Memory)
 	return encode(plainFrame(f))
 }
 
@@ -224,7 +221,6 @@ func (f *Frame) UnmarshalJSON(data []byte) error { return decode(data, (*plainFr
 
 // MarshalJSON encodes the measures inline with the other fields.
 func (d Decision) MarshalJSON() ([]byte, error) {
-	d.Measures = orDeprecated(d.Measures, d.CPU, d.Memory)
 	return encode(plainDecision(d))
 }
 

@@ -63,10 +63,6 @@ type Policy struct {
 	WarmUp time.Duration `json:"warm_up"`
 	// Schedule overrides the bounds at certain times.
 	Schedule []Scheduled `json:"schedule,omitempty"`
-	// CPU and Memory are used if Bands is zero.
-	//
-	// Deprecated: Use Bands.
-	CPU, Memory Band `json:"-"`
 }
 
 // Band is the utilization range that needs no action, as fractions of the
@@ -94,7 +90,7 @@ func (p Policy) modeled() bool { return p.Automatic() || p.looks(Metric.isLatenc
 // thresholds returns the bands that an operator has set as thresholds. Latency
 // is an objective, and the default CPU band stands for the model.
 func (p Policy) thresholds() Bands {
-	bands := orDeprecated(p.Bands, p.CPU, p.Memory)
+	bands := p.Bands
 	clear(bands[LatencyP50 : LatencyP99+1])
 	if bands == defaultBands() && !p.ExplicitCPU {
 		return Bands{}
@@ -152,7 +148,7 @@ func (s Step) from(n int) int {
 // WithDefaults returns the policy with defaults for all unset fields. None is
 // preserved.
 func (p Policy) WithDefaults() Policy {
-	if p.Bands = orDeprecated(p.Bands, p.CPU, p.Memory); p.Bands == (Bands{}) {
+	if p.Bands == (Bands{}) {
 		p.Bands = defaultBands()
 	}
 	p.SampleEvery = or(p.SampleEvery, time.Second)

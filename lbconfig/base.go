@@ -3,7 +3,6 @@ package lbconfig
 import (
 	"bytes"
 	"strings"
-	"time"
 )
 
 // BaseOptions holds the installation-specific values of nginx's main
@@ -32,11 +31,6 @@ type BaseOptions struct {
 	// Modules is the glob pattern of the files that load nginx's modules. It
 	// defaults to Debian's.
 	Modules string
-	// ShutdownTimeout, if set, fixes worker_shutdown_timeout in the main file and
-	// disables Frontend.WorkerShutdownTimeout.
-	//
-	// Deprecated: Use [Frontend.WorkerShutdownTimeout].
-	ShutdownTimeout time.Duration
 }
 
 // DefaultBase returns the options for Debian's nginx running as a system

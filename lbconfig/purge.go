@@ -18,19 +18,8 @@ type Purge struct {
 // Matches reports whether p selects the response with the given nginx cache key.
 func (p Purge) Matches(key string) bool {
 	// The template "cache" starts a key with "site", the service, the scheme, the host and the request URI.
-	if fields := strings.Split(key, " "); fields[0] == "site" && len(fields) >= 5 {
-		return p.host(fields[3]) && p.path(fields[4])
-	}
-	// The sites that versions before 0.19 wrote join the scheme, the host and the request URI.
-	rest, ok := strings.CutPrefix(key, "https")
-	if !ok {
-		rest, ok = strings.CutPrefix(key, "http")
-	}
-	slash := strings.IndexByte(rest, '/')
-	if !ok || slash < 0 {
-		return false
-	}
-	return p.host(rest[:slash]) && p.path(rest[slash:])
+	fields := strings.Split(key, " ")
+	return fields[0] == "site" && len(fields) >= 5 && p.host(fields[3]) && p.path(fields[4])
 }
 
 // port matches a trailing port number.

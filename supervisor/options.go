@@ -59,8 +59,6 @@ type Options struct {
 	// AllowHosts lists additional hostnames that the API accepts, such as the
 	// name under which a proxy serves it.
 	AllowHosts []string
-	// CombinedMetrics also serves the cluster's metrics on /metrics.
-	CombinedMetrics bool
 	// TLSCert and TLSKey are the certificate files for the API's TCP address,
 	// or empty for plain HTTP.
 	TLSCert, TLSKey string
@@ -148,7 +146,7 @@ func (o Options) listeners(r *replica.Replica, member bool) listen.Options {
 	l := listen.Options{
 		Socket: o.Socket(), Address: o.Listen, TLSCert: o.TLSCert, TLSKey: o.TLSKey, Token: o.Token,
 		Names: o.AllowHosts, Challenge: o.Nginx.Challenge, Now: r.Now, Log: o.Log,
-		CombinedMetrics: o.CombinedMetrics, SocketGroup: o.SocketGroup, RequireToken: o.RequireToken,
+		SocketGroup: o.SocketGroup, RequireToken: o.RequireToken,
 	}
 	if o.Listen != "" && !strings.HasPrefix(o.Listen, "localhost:") && loopback(o.Listen) != nil {
 		l.Own = &listen.Own{Dir: o.StateDir, Host: o.Host, Now: r.Now, Authority: authorityOf(r), Member: member}

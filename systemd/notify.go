@@ -78,13 +78,6 @@ func (n *Notifier) sendState(message string) error {
 // unit may then start.
 func (n *Notifier) Ready() error { return n.sendState("READY=1") }
 
-// Reloading reports that the configuration is being reloaded. A call to Ready
-// must follow. No timestamp is sent, because units of Type=notify do not
-// require one.
-//
-// Deprecated: The daemon stays ready during a reload. Use [Notifier.Status] to report progress.
-func (n *Notifier) Reloading() error { return n.sendState("RELOADING=1") }
-
 // ExtendTimeout asks systemd to wait for the given time from now before it kills a daemon that is starting or stopping.
 func (n *Notifier) ExtendTimeout(d time.Duration) error {
 	return n.sendState("EXTEND_TIMEOUT_USEC=" + strconv.FormatInt(d.Microseconds(), 10))

@@ -56,7 +56,6 @@ func TestNotifyMessagesReachSocket(t *testing.T) {
 				want string
 			}{
 				{n.Ready, "READY=1"},
-				{n.Reloading, "RELOADING=1"},
 				{n.Stopping, "STOPPING=1"},
 				{func() error { return n.Status("3 services, 7 instances") }, "STATUS=3 services, 7 instances"},
 				{func() error { return n.Status("a\r\nSTOPPING=1\n") }, "STATUS=a STOPPING=1"},
@@ -75,7 +74,7 @@ func TestNotifyMessagesReachSocket(t *testing.T) {
 func TestNotifyWithoutSystemdIsNoOp(t *testing.T) {
 	// Without a socket, the watchdog has nowhere to send keep-alives.
 	n := FromEnv(env(map[string]string{"WATCHDOG_USEC": "1000"}))
-	if err := errors.Join(n.Ready(), n.Reloading(), n.Stopping(), n.Status("well")); err != nil {
+	if err := errors.Join(n.Ready(), n.Stopping(), n.Status("well")); err != nil {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -17,23 +17,6 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-// CertsOf returns the status of a state's certificates at the given time.
-//
-// Deprecated: Use Client.Certs.
-func CertsOf(c state.Cluster, now time.Time) api.Certs {
-	return view{Cluster: c, now: now.UTC()}.certs()
-}
-
-// CertsHealth returns the health status of a state's certificates with a
-// one-sentence detail. ok is false if no hostname uses TLS. problems maps a
-// hostname to the reason why it is not served with the certificate in the
-// state.
-//
-// Deprecated: The daemon no longer calls this function. Use the problems in Status.
-func CertsHealth(c state.Cluster, now time.Time, problems map[string]string) (status, detail string, ok bool) {
-	return health.CertsHealth(c, now, problems)
-}
-
 func (v view) certs() api.Certs {
 	out := api.Certs{At: v.now, Certs: []api.Cert{}, OrdersPerDay: v.CertOrdersPerDay()}
 	if t := v.Main().Spec.TLS; t != nil {

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"github.com/supervisord/supervisord/internal/observe/health"
 	"github.com/supervisord/supervisord/internal/server"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -35,7 +37,11 @@ func TestCertificatesAfterAChangeOfMode(t *testing.T) {
 	c, _ := b.Current()
 	c.Spec.Services["shop"].Ingress.TLS, c.Spec.Services["office"].Ingress.TLS = "manual", "auto"
 	byName := map[string]api.Cert{}
-	for _, cert := range server.CertsOf(c, b.Now()).Certs {
+	var all api.Certs
+	if err := json.Unmarshal(ask(handler(b), http.MethodGet, "/v1/certs", "").Body.Bytes(), &all); err != nil {
+		t.Fatal(err)
+	}
+	for _, cert := range all.Certs {
 		byName[cert.Name] = cert
 	}
 	own := byName["own.example.com"]
@@ -45,7 +51,7 @@ func TestCertificatesAfterAChangeOfMode(t *testing.T) {
 	if old := byName["old.example.com"]; !old.RenewAt.IsZero() || !old.NextAttempt.IsZero() || old.Error != "" || old.Failures != 0 {
 		t.Errorf("ordered, then manual: %+v, want no renewal and no failed order", old)
 	}
-	if _, detail, _ := server.CertsHealth(c, b.Now(), nil); strings.Contains(detail, "unauthorized") {
+	if _, detail, _ := health.CertsHealth(c, b.Now(), nil); strings.Contains(detail, "unauthorized") {
 		t.Errorf("the health shows an order of a manual hostname: %s", detail)
 	}
 }

@@ -35,9 +35,7 @@ type Options struct {
 	// Page is the URL of the web UI, for use in links. It is empty if there is
 	// no web UI.
 	Page string
-	// CombinedMetrics also serves the metrics of /metrics/cluster on /metrics.
-	CombinedMetrics bool
-	Log             *slog.Logger
+	Log  *slog.Logger
 	// Stopping, when closed, ends event and log streams so that the server can
 	// shut down. It may be nil.
 	Stopping <-chan struct{}
@@ -88,12 +86,8 @@ func Handler(b Backend, o Options) (http.Handler, error) {
 	}
 	s := &server{Options: o, backend: b, open: quota{most: math.MaxInt, mostEach: maxStreams}}
 	s.backend.InstanceBackend = redactedLogs{b.InstanceBackend, s.secrets}
-	own := ofHost
-	if o.CombinedMetrics {
-		own = ofBoth
-	}
 	var err error
-	if s.metrics, err = newMetrics(b, own, o.Now, o.Log); err == nil {
+	if s.metrics, err = newMetrics(b, ofHost, o.Now, o.Log); err == nil {
 		s.cluster, err = newMetrics(b, ofCluster, o.Now, o.Log)
 	}
 	if err != nil {

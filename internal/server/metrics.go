@@ -29,7 +29,6 @@ type scope int
 const (
 	ofHost scope = iota
 	ofCluster
-	ofBoth
 )
 
 // newMetrics returns a handler for the metrics of one scope. It uses a
@@ -37,7 +36,7 @@ const (
 func newMetrics(b Backend, of scope, now func() time.Time, log *slog.Logger) (http.Handler, error) {
 	registry := prometheus.NewRegistry()
 	all := []prometheus.Collector{newCollector(b, of, now)}
-	if of != ofCluster {
+	if of == ofHost {
 		all = append(all, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	}
 	for _, c := range all {
@@ -97,10 +96,8 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	reported := newView(c.backend, c.now())
 	m := metrics{out: out, view: reported}
 	m.now = m.Time
-	if c.scope != ofCluster {
-		m.thisHost(reported)
-	}
 	if c.scope == ofHost {
+		m.thisHost(reported)
 		return
 	}
 	m.counter("events_total", "Cluster events since the cluster was created.", float64(m.LastEvent))
@@ -271,7 +268,6 @@ func (m metrics) service(name string) {
 	m.gauge("service_parked_memory_bytes", "Memory held by a service's parked instances.", float64(s.ParkedMemory), "service", name)
 	m.gauge("service_unhealthy_instances", "Ready instances that are failing their health checks.", float64(s.Unhealthy), "service", name)
 	m.gauge("service_avoided_instances", "Ready instances that nginx avoids because their requests fail, hang or are slow.", float64(s.Avoided), "service", name)
-	m.gauge("service_sick_instances", "Deprecated name of service_unhealthy_instances.", float64(s.Unhealthy), "service", name)
 	m.gauge("service_health_check_suspected", "Whether so many instances are unhealthy that the health check is suspect and they keep serving.", number(s.Suspected != ""), "service", name)
 	failures := 0
 	if s.Failures != nil {

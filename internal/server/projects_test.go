@@ -1,7 +1,6 @@
 package server_test
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -122,20 +121,6 @@ func TestProjectSelection(t *testing.T) {
 	}
 	// A shorter lifetime deletes data, which is more than a change of images.
 	d.expect(http.StatusForbidden, d.token("ci", state.APIDeploy), http.MethodPost, "/v1/deploy?project=pr-1&expire=1s", `{"pull": true}`)
-}
-
-func TestScopedClientRejectsOlderDaemon(t *testing.T) {
-	older := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
-			t.Errorf("%s %s would change the main project", r.Method, r.URL)
-		}
-		fmt.Fprint(w, "{}")
-	}))
-	c := client(t, api.Target{URL: older.URL}).InProject("staging")
-	_, read := c.Status(t.Context())
-	if _, err := c.Scale(t.Context(), "web", nil); !errors.Is(err, api.ErrRefused) || !errors.Is(read, api.ErrRefused) {
-		t.Errorf("got %v and %v", read, err)
-	}
 }
 
 func TestSleepInStatus(t *testing.T) {

@@ -64,7 +64,7 @@ func (s *server) status(r *http.Request) (any, error) {
 	body := api.Status{
 		At: v.now, Cluster: v.ID, Host: v.local.Host, Version: v.local.Version, StartedAt: v.local.StartedAt,
 		URL: s.Page, Raft: v.local.Raft, Spec: v.spec(), Health: health, Problems: v.problems(),
-		Hosts: v.unfiltered().hosts(), Services: v.services(), External: v.externalBackups(), Outside: v.externalBackups(), LastEvent: v.LastEvent, Canary: v.activeCanary(),
+		Hosts: v.unfiltered().hosts(), Services: v.services(), External: v.externalBackups(), LastEvent: v.LastEvent, Canary: v.activeCanary(),
 		Connected: v.local.Connected, Links: v.links(), Databases: withoutClients(v.databases()), Pool: v.unfiltered().pool(),
 	}
 	if v.project == "" {

@@ -90,8 +90,7 @@ func (s *server) rollbackPlan(r *http.Request) (any, error) {
 	}
 	body := api.RollbackPlan{
 		Revision: p.Target.Revision, Active: p.Command.Revision, Migrates: p.Migrates, DiscardedHours: p.Discards.Hours(),
-		Warnings:       warningsIn(v.Scope(), p.Warnings),
-		ClientRestores: withData && v.CanPropose(p.Command) != nil,
+		Warnings: warningsIn(v.Scope(), p.Warnings),
 	}
 	for _, b := range p.Backups {
 		body.Backups = append(body.Backups, v.backupOf(b))

@@ -129,7 +129,6 @@ func (v view) service(name string) api.Service {
 	if suspicion, ok := v.Suspicions.Get(name); ok {
 		out.Suspected = wording.Event(state.Event{Kind: state.EventCheckSuspected, Service: name, Reason: suspicion.Why})
 	}
-	out.Sick = out.Unhealthy
 	exit, exited := v.ExitOf(name)
 	out.Exited = exit.Unexpected
 	if run, ok := v.Jobs.Get(name); ok && (s.Once() || (exited && !exit.Unexpected)) {
@@ -368,11 +367,6 @@ func monitoringOf(r api.HealthReport) api.Monitoring {
 	}
 	return m
 }
-
-// Symptoms returns the input from which problems are derived, for a backend at a time.
-//
-// Deprecated: Use the problems that Client.Status returns.
-func Symptoms(b Backend, now time.Time) problems.View { return newView(b, now).symptoms() }
 
 func (v view) symptoms() problems.View {
 	l := v.local

@@ -104,12 +104,6 @@ func (v coverage) unprotected() (places []string) {
 	return places
 }
 
-// SharesBackups reports whether a service has no backups because all of its data is in
-// the backups of other services.
-//
-// Deprecated: supervisord does not use it.
-func (s Spec) SharesBackups(service string) bool { return s.coverageOf(service).shared() }
-
 func (v coverage) shared() bool {
 	data := v.lastingData(v.service)
 	return v.Services[v.service].Backup == nil && len(data) > 0 && !slices.ContainsFunc(data, func(m Mount) bool { return v.owner(m) == "" })

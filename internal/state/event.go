@@ -14,13 +14,10 @@ import (
 // the fields that its sentence needs.
 type Event struct {
 	// Seq increases by one for each event, without gaps.
-	Seq  uint64    `json:"seq"`
-	At   time.Time `json:"at"`
-	Kind EventKind `json:"kind"`
-	// FormerKind is the name that Kind had in earlier versions, if it was renamed. The
-	// API and notifications set it; the state does not store it.
-	FormerKind EventKind `json:"former_kind,omitempty"`
-	Severity   Severity  `json:"severity,omitempty"`
+	Seq      uint64    `json:"seq"`
+	At       time.Time `json:"at"`
+	Kind     EventKind `json:"kind"`
+	Severity Severity  `json:"severity,omitempty"`
 	// Service, Instance and Host identify the subject. Object is the ID or name
 	// of any other subject: a token, certificate, backup, container or file.
 	Service  string `json:"service,omitempty"`

@@ -331,16 +331,6 @@ func (cmd BeginTask) checkPrune(revision uint64) error {
 	return nil
 }
 
-// Place describes the destination of a restore.
-//
-// Deprecated: The daemon no longer uses this text. Use Task.To.
-func (t Task) Place() string {
-	if t.To == "" {
-		return "the place of " + t.Service + "'s database"
-	}
-	return t.To
-}
-
 func (t Task) restoreBegun() Event {
 	e := t.event(EventRestoreBegun)
 	if t.Trust {

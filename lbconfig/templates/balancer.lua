@@ -620,9 +620,6 @@ function M.again(name)
     return send(site, chosen, queue.classify(site, true), client_of(site))
 end
 
--- done is called by the sites that versions before 0.16 wrote.
-function M.done() end
-
 -- start is called when nginx reads its configuration: an active list
 -- is kept.
 function M.start(path, daemon)
@@ -652,12 +649,6 @@ function M.begin(generation)
         return
     end
     inflight.reset()
-    -- The workers of versions before 0.16 count in the dictionary.
-    for _, name in ipairs(shared:get_keys(0)) do
-        if name:match("^[%[%]%x:.]+:%d+$") then
-            shared:delete(name)
-        end
-    end
 end
 
 -- answer handles the daemon's requests. A POST makes nginx reread the file. It

@@ -3,7 +3,7 @@
 --
 -- Most requests are held only after the balancer has found no instance. That is free while the
 -- site is awake, and covers an upload during which the site fell asleep.
-local instances, shared = ngx.shared.supervisord_instances, ngx.shared.supervisord_sleep
+local shared = ngx.shared.supervisord_sleep
 local inflight = require "supervisord_inflight"
 local native = require "supervisord_native"
 local M = {}
@@ -133,11 +133,6 @@ local function holds(site)
     return mode == "healthy" or mode == "unhealthy"
 end
 
--- in_flight includes the workers of versions before 0.16, which count in the dictionary.
-local function in_flight(s)
-    return inflight.count(s.counter) + (instances:get(s.address) or 0) + (s.peer ~= s and instances:get(s.peer.address) or 0)
-end
-
 -- crowded reports whether more instances are starting, and the ready ones have no free capacity.
 local function crowded(site)
     local limit = site and site.sleep and #site.servers > 0 and site.sleep.limit
@@ -145,7 +140,7 @@ local function crowded(site)
         return false
     end
     for _, s in ipairs(site.servers) do
-        if in_flight(s) < limit then
+        if inflight.count(s.counter) < limit then
             return false
         end
     end
@@ -283,7 +278,7 @@ function M.report(all)
         if sleep then
             local open = 0
             for _, s in ipairs(site.servers) do
-                open = open + in_flight(s)
+                open = open + inflight.count(s.counter)
             end
             local waiting = shared:get(sleep.waiting) ~= nil or sleep.mode == "healthy" and shared:get(sleep.wanted) ~= nil
             entries[#entries + 1] = string.format('"%s":{"requests":%d,"open":%d,"waiting":%s,"held":%d,"conflict":%s}',

@@ -217,9 +217,6 @@ func RunJob(ctx context.Context, c *Client, service string, order JobOrder) (Job
 }
 
 func (c *Client) request(ctx context.Context, method, path string, q url.Values, body io.Reader) (*http.Request, error) {
-	if err := c.checkBeforeChange(ctx, method); err != nil {
-		return nil, err
-	}
 	query := c.projectQuery()
 	maps.Copy(query, q)
 	// The path is already escaped. Joining it as plain text would escape it
@@ -274,9 +271,6 @@ func (c *Client) do(r *http.Request) (*http.Response, error) {
 		return nil, c.unreachable(r.Context(), err)
 	}
 	if response.StatusCode < http.StatusBadRequest {
-		if err := c.checkSupport(response); err != nil {
-			return nil, errors.Join(err, response.Body.Close())
-		}
 		return response, nil
 	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
@@ -286,9 +280,6 @@ func (c *Client) do(r *http.Request) (*http.Response, error) {
 	e := Error{Status: response.StatusCode}
 	if json.Unmarshal(data, &e) != nil {
 		return nil, fmt.Errorf("%s responded with %s, which is not a supervisord response", c.where, response.Status)
-	}
-	if err := c.checkSupport(response); err != nil {
-		return nil, err
 	}
 	if e.Message != "" {
 		return nil, &e

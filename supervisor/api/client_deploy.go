@@ -2,45 +2,14 @@ package api
 
 import (
 	"context"
-	"errors"
-	"maps"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
 )
 
 // Deploy applies a compose file. It may block until the images have been
 // pulled.
 func (c *Client) Deploy(ctx context.Context, d Deploy) (Deployed, error) {
-	begun, warnings, err := postDeploy[Deployed](ctx, c, "v1/deploy", d)
-	begun.Warnings = append(begun.Warnings, warnings...)
-	return begun, err
-}
-
-// postDeploy sends a deploy. A daemon that does not accept the checkout or its person gets the deploy without it.
-func postDeploy[T any](ctx context.Context, c *Client, path string, d Deploy) (response T, warnings []string, err error) {
-	response, err = postWithoutTimeout[T](ctx, c, path, d)
-	rejects := func(field string) bool {
-		e, ok := errors.AsType[*Error](err)
-		return ok && d.Project != nil && d.Project.Checkout != nil && strings.Contains(e.Message, `unknown field "`+field+`"`)
-	}
-	if rejects("person") {
-		older := *d.Project
-		checkout := *d.Project.Checkout
-		checkout.Person, older.Checkout, d.Project = "", &checkout, &older
-		response, err = postWithoutTimeout[T](ctx, c, path, d)
-	}
-	if !rejects("checkout") {
-		return response, nil, err
-	}
-	older := *d.Project
-	if names := slices.Sorted(maps.Keys(older.Checkout.Mounts)); len(names) > 0 {
-		warnings = []string{"the daemon is an older version, so containers mount the hosts' own " + strings.Join(names, ", ")}
-	}
-	older.Checkout, d.Project = nil, &older
-	response, err = postWithoutTimeout[T](ctx, c, path, d)
-	return response, warnings, err
+	return postWithoutTimeout[Deployed](ctx, c, "v1/deploy", d)
 }
 
 // postWithoutTimeout sends a POST request without a response timeout.

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -72,25 +71,4 @@ func (c *Client) projectQuery() url.Values {
 		q.Set("idle", c.options.Idle.String())
 	}
 	return q
-}
-
-// checkBeforeChange keeps a change of a side project from reaching an older daemon.
-func (c *Client) checkBeforeChange(ctx context.Context, method string) error {
-	if method == http.MethodGet || len(c.projectQuery()) == 0 {
-		return nil
-	}
-	_, err := c.Liveness(ctx)
-	return err
-}
-
-// checkSupport returns an error if a response is from a daemon that has ignored the client's project.
-func (c *Client) checkSupport(response *http.Response) error {
-	if response.Header.Get(exchange.ProjectsHeader) != "" || len(c.projectQuery()) == 0 {
-		return nil
-	}
-	return &Error{
-		Status:  http.StatusConflict,
-		Message: "the daemon at " + c.where + " does not support side projects",
-		Hint:    "upgrade all hosts first",
-	}
 }

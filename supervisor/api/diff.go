@@ -21,9 +21,7 @@ type (
 
 // DryRun returns what a deploy would change.
 func (c *Client) DryRun(ctx context.Context, d Deploy) (Diff, error) {
-	diff, warnings, err := postDeploy[Diff](ctx, c, "v1/deploy/dry-run", d)
-	diff.Warnings = append(diff.Warnings, warnings...)
-	return diff, err
+	return postWithoutTimeout[Diff](ctx, c, "v1/deploy/dry-run", d)
 }
 
 // Diff compares two retained revisions. If from is the active revision, the result

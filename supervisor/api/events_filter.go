@@ -78,12 +78,5 @@ func (c *Client) FindEvents(ctx context.Context, f EventFilter, after *uint64, l
 	if after != nil {
 		values.Set("after", strconv.FormatUint(*after, 10))
 	}
-	found, err := get[Events](ctx, c, "v1/events", values)
-	if c.project != "" {
-		// The daemon has applied the filter with qualified names.
-		return found, err
-	}
-	// A daemon of an earlier version ignores the filter.
-	found.Events = slices.DeleteFunc(found.Events, func(e state.Event) bool { return !f.Matches(e) })
-	return found, err
+	return get[Events](ctx, c, "v1/events", values)
 }

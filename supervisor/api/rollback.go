@@ -51,8 +51,7 @@ func (r Rollback) BackupIDs() []string {
 type RollbackPlan struct {
 	// Revision is the revision to roll back to.
 	Revision uint64 `json:"revision"`
-	// Active is the revision that the plan replaces. It is omitted by a daemon that supports neither
-	// Rollback.Active nor Rollback.Data.
+	// Active is the revision that the plan replaces.
 	Active uint64 `json:"active,omitempty"`
 	// Migrates reports whether the revision's jobs run, because the data lacks their effect.
 	Migrates bool `json:"migrates,omitempty"`
@@ -62,15 +61,12 @@ type RollbackPlan struct {
 	DiscardedHours float64  `json:"discarded_hours,omitempty"`
 	// LoadsFirst lists the IDs of the backups that are loaded and checked before the revision changes.
 	LoadsFirst []string `json:"loads_first,omitempty"`
-	// ClientRestores reports that some hosts do not support Rollback.WithData yet. The client must
-	// then restore the backups after the rollback.
-	ClientRestores bool     `json:"client_restores,omitempty"`
-	Warnings       []string `json:"warnings,omitempty"`
+	Warnings   []string `json:"warnings,omitempty"`
 	// Repeated reports that the active revision is this rollback. A request then starts nothing.
 	Repeated bool `json:"repeated,omitempty"`
 }
 
-// PlanRollback returns what a rollback would restore. An older daemon responds with ErrNotFound.
+// PlanRollback returns what a rollback would restore.
 func (c *Client) PlanRollback(ctx context.Context, r Rollback) (RollbackPlan, error) {
 	query := url.Values{"revision": {strconv.FormatUint(r.Revision, 10)}, "with_data": {strconv.FormatBool(r.WithData)}}
 	if ids := r.BackupIDs(); len(ids) > 0 {

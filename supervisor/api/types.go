@@ -98,9 +98,7 @@ type Status struct {
 	Services []Service  `json:"services"`
 	// External is the backup status of databases that are not services in the
 	// compose file. It is omitted if there are none.
-	External []BackupStatus `json:"external,omitempty"`
-	// Outside duplicates External for clients of the previous version.
-	Outside   []BackupStatus `json:"outside,omitempty"`
+	External  []BackupStatus `json:"external,omitempty"`
 	LastEvent uint64         `json:"last_event"`
 	// Problems lists all current problems, most severe first.
 	Problems []problems.Problem `json:"problems"`
@@ -269,8 +267,6 @@ type Service struct {
 	Suspected string `json:"suspected,omitempty"`
 	// Avoided counts the ready instances that nginx avoids.
 	Avoided int `json:"avoided,omitzero"`
-	// Sick duplicates Unhealthy for clients of the previous version.
-	Sick int `json:"sick,omitzero"`
 	// CPU and Memory are the mean usage of the ready instances as fractions of
 	// their limits. They are omitted if no instance has been sampled.
 	CPU    *float64 `json:"cpu,omitempty"`
@@ -396,8 +392,7 @@ type Instance struct {
 	// Serving reports whether the instance is ready, passes its health check and runs on a
 	// host that is not lost.
 	Serving bool `json:"serving"`
-	// Canary reports whether Role is canary, for clients that do not support
-	// roles.
+	// Canary reports whether Role is canary. The status command of 1.0.0-rc.1 reads it.
 	Canary bool `json:"canary,omitempty"`
 	// Routed reports whether every host's nginx sends requests to the instance.
 	// If the service has an ingress, this follows shortly after the instance is

@@ -58,7 +58,7 @@ func TestCanaryPromotionAndFailure(t *testing.T) {
 	const asked = 500
 	got := s.from(asked)
 	for _, i := range all {
-		if i.Canary {
+		if i.Role == state.RoleCanary {
 			theirs += got[i.Container[:12]]
 		}
 	}

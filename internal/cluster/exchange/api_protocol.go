@@ -10,8 +10,7 @@ const DefaultAuditEntries = 100
 // TokenPrefix starts every API token, so that secret scanners can recognize one.
 const TokenPrefix = "svd_"
 
-// ProjectsHeader is in every response of a daemon that supports side projects. An older daemon
-// ignores the project parameter, and would apply a request to the main project.
+// ProjectsHeader is in every response. Without it, a client of 1.0.0-rc.1 rejects requests for a side project.
 const ProjectsHeader = "Supervisord-Projects"
 
 // IncompleteTrailer is set if a log ends because of an error.

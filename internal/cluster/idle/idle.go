@@ -7,7 +7,6 @@ package idle
 
 import (
 	"context"
-	"log/slog"
 	"runtime"
 	"time"
 
@@ -79,8 +78,6 @@ type Process struct {
 	// FixedProcessors is set if the operator has chosen the number of
 	// processors.
 	FixedProcessors bool
-	// Deprecated: Log is not used.
-	Log *slog.Logger
 }
 
 // Set limits the process to one processor while it is idle, and restores the runtime's

@@ -139,16 +139,3 @@ func joinsSharers(c state.Cluster, service string, o TaskOrder) error {
 	}
 	return apart
 }
-
-// SharedOn returns another service that keeps its data in mount m of a service, and
-// the host that has this data or is recovering it. It ignores lost hosts.
-//
-// Deprecated: Use state.Cluster.SharerOf.
-func SharedOn(c state.Cluster, service string, m state.Mount) (user, host string) {
-	for h := range c.Hosts.Values() {
-		if user := holderOf(c, service, m, h.Name); user != "" {
-			return user, h.Name
-		}
-	}
-	return "", ""
-}

@@ -33,9 +33,8 @@ type Local struct {
 	Use func(ctx context.Context, q exchange.PointsQuery) ([]exchange.Point, error)
 	// Tail writes the log of a container.
 	Tail func(ctx context.Context, container string, q exchange.LogQuery, stdout, stderr io.Writer) error
-	// Saved has the logs of removed instances. If it is nil, Failed is used, which may be nil too.
-	Saved  *SavedLogs
-	Failed *FailedLogs
+	// Saved has the logs of removed instances.
+	Saved *SavedLogs
 	// Nginx writes one of this host's nginx logs.
 	Nginx func(ctx context.Context, q exchange.LogQuery, out io.Writer) error
 	// Serve runs a session in a container.
@@ -61,9 +60,6 @@ func (l Local) Logs(ctx context.Context, q exchange.LogQuery, stdout, stderr io.
 		return l.Nginx(ctx, q, stdout)
 	}
 	if q.Failed != "" || q.Stopped != "" {
-		if l.Saved == nil {
-			return writeSelected(l.Failed.text(q.Failed), q, stdout)
-		}
 		return l.Saved.write(ctx, l.importPrefix(q.Host), q, stdout)
 	}
 	c, _ := l.Cluster.Current()

@@ -22,6 +22,7 @@ import (
 )
 
 const (
+	saveTimeout = 10 * time.Second
 	// A saved log has at most maxSavedLines lines and maxSavedBytes bytes.
 	maxSavedLines = 5000
 	maxSavedBytes = 1 << 20

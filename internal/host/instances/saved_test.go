@@ -40,6 +40,7 @@ func TestSavedLogsSurviveARestart(t *testing.T) {
 		{Stopped: "web-1", Since: always}:          "older\nnewer\n",
 		{Stopped: "web-1", Since: always, Tail: 1}: "newer\n",
 		{Failed: "web-1"}:                          "crashed\n",
+		{Failed: "web-1", Timestamps: true}:        "2026-03-01T12:00:00Z crashed\n",
 		{Stopped: "web-2"}:                         "",
 	} {
 		var got strings.Builder

@@ -64,7 +64,10 @@ func TestFromAddsMissingKeys(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			text := "# a comment\nservices:\n" + tc.services
-			f, err := draft.From("compose.yml", []byte(text), parsed(t, text), tc.options)
+			source := draft.Source{
+				File: "compose.yml", Text: []byte(text), Project: &compose.Project{Spec: parsed(t, text)}, Options: compose.Options{Dir: "/srv/shop"},
+			}
+			f, err := draft.Convert(t.Context(), source, tc.options)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/internal/project/compose"
-	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Source is a file written for docker compose.
@@ -27,14 +26,6 @@ type Source struct {
 	// configuration of a reverse proxy are read from Options.FS.
 	Project *compose.Project
 	Options compose.Options
-}
-
-// From is like Convert for a file whose other files are not available. The spec
-// is the parsed text.
-//
-// Deprecated: Use Convert.
-func From(file string, text []byte, spec state.Spec, o Options) (File, error) {
-	return convert(Source{File: file, Text: text, Project: &compose.Project{Spec: spec}}, o, func([]byte) error { return nil })
 }
 
 // Convert adds the keys that a site needs to a file written for docker compose.

@@ -10,22 +10,9 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// A Watcher calls changed with the file's current spec, and again on each
-// change, until ctx is canceled. The spec is nil if err is set. watch.Specs in
-// package compose/watch returns one.
-type Watcher func(ctx context.Context, changed func(spec *state.Spec, warnings []string, err error)) error
-
-// InputWatcher is a Watcher that also passes Edit.Inputs.
+// An InputWatcher calls changed with the file's current spec and Edit.Inputs, and again on each
+// change, until ctx is canceled. The spec is nil if err is set.
 type InputWatcher func(ctx context.Context, changed func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error
-
-// Watch converts the file's changes to edits until ctx is canceled.
-//
-// Deprecated: Use WatchInputs.
-func Watch(ctx context.Context, watch Watcher, file File, edits chan<- Edit, log *slog.Logger) error {
-	return WatchInputs(ctx, func(ctx context.Context, changed func(*state.Spec, map[string]string, []string, error)) error {
-		return watch(ctx, func(spec *state.Spec, warnings []string, err error) { changed(spec, nil, warnings, err) })
-	}, file, edits, log)
-}
 
 // WatchInputs converts the file's changes to edits until ctx is canceled. The edits carry their
 // inputs, which lets Sync distinguish an operator's change from an upgrade of the daemon.

@@ -48,6 +48,9 @@ func defaultPace() pace {
 	}
 }
 
+// More returns further files and directories to watch, and a channel that signals a change of that list.
+type More func() (paths []string, changed <-chan struct{})
+
 // Watch loads the file and calls onChange with the result. It calls onChange
 // again whenever the content of the file, or of a file that it refers to,
 // changes. Rewriting a file with the same content is not a change. Calls are
@@ -56,16 +59,7 @@ func defaultPace() pace {
 //
 // Watch returns only when ctx is done, with its error. If the kernel provides
 // no events, Watch polls twice a second.
-//
-// Deprecated: Use SpecsWithMore.
-func Watch(ctx context.Context, file compose.File, onChange func(*compose.Project, error)) error {
-	return watchWith(ctx, file, nil, onChange)
-}
-
-// More returns further files and directories to watch, and a channel that signals a change of that list.
-type More func() (paths []string, changed <-chan struct{})
-
-func watchWith(ctx context.Context, file compose.File, more More, onChange func(*compose.Project, error)) error {
+func Watch(ctx context.Context, file compose.File, more More, onChange func(*compose.Project, error)) error {
 	abs, err := filepath.Abs(file.Path)
 	if err != nil {
 		return fmt.Errorf("watch compose file: %w", err)
@@ -352,30 +346,11 @@ func (w *watch) updateWatches() {
 	}
 }
 
-// Specs returns a function that calls changed with the file's current spec, and
-// again on each change, until ctx is canceled. The spec is nil if err is set.
-//
-// Deprecated: Use SpecsWithMore.
-func Specs(file compose.File) func(ctx context.Context, changed func(spec *state.Spec, warnings []string, err error)) error {
-	return func(ctx context.Context, changed func(spec *state.Spec, warnings []string, err error)) error {
-		return SpecsWithInputs(file)(ctx, func(spec *state.Spec, _ map[string]string, warnings []string, err error) {
-			changed(spec, warnings, err)
-		})
-	}
-}
-
-// SpecsWithInputs is like Specs, and also passes compose.Project.Inputs.
-//
-// Deprecated: Use SpecsWithMore.
-func SpecsWithInputs(file compose.File) func(context.Context, func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error {
-	return SpecsWithMore(file, nil)
-}
-
 // SpecsWithMore returns a function that calls changed with the file's spec and inputs, and
 // again when the project or a file that more returns changes. The spec is nil if err is set.
 func SpecsWithMore(file compose.File, more More) func(context.Context, func(spec *state.Spec, inputs map[string]string, warnings []string, err error)) error {
 	return func(ctx context.Context, changed func(*state.Spec, map[string]string, []string, error)) error {
-		return watchWith(ctx, file, more, func(p *compose.Project, err error) {
+		return Watch(ctx, file, more, func(p *compose.Project, err error) {
 			if p == nil {
 				changed(nil, nil, nil, err)
 				return

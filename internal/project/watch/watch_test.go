@@ -56,7 +56,7 @@ func startWatch(t *testing.T, file string, overrides ...string) *watched {
 	t.Helper()
 	w := &watched{t, make(chan changeCall, 1000)}
 	w.run(func(ctx context.Context) error {
-		return Watch(ctx, compose.File{Path: file, Overrides: overrides}, func(p *compose.Project, err error) { w.calls <- changeCall{p, err} })
+		return Watch(ctx, compose.File{Path: file, Overrides: overrides}, nil, func(p *compose.Project, err error) { w.calls <- changeCall{p, err} })
 	})
 	return w
 }
@@ -426,7 +426,7 @@ func BenchmarkWatch(b *testing.B) {
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
 	go func() {
-		done <- Watch(ctx, compose.File{Path: file}, func(*compose.Project, error) { calls <- struct{}{} })
+		done <- Watch(ctx, compose.File{Path: file}, nil, func(*compose.Project, error) { calls <- struct{}{} })
 	}()
 	<-calls
 	for i := 0; b.Loop(); i++ {

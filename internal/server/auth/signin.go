@@ -46,13 +46,6 @@ type Grant struct {
 	SignOuts uint64
 }
 
-// Code returns a new code with a zero Grant, and its expiry time.
-//
-// Deprecated: Use CodeFor.
-func (d *SignInDesk) Code(now time.Time) (code string, expires time.Time) {
-	return d.CodeFor(Grant{}, now)
-}
-
 // CodeFor returns a new code for a grant, and its expiry time.
 func (d *SignInDesk) CodeFor(g Grant, now time.Time) (code string, expires time.Time) {
 	d.mu.Lock()
@@ -72,14 +65,6 @@ func (d *SignInDesk) Redeem(code string, now time.Time) (key string, expires tim
 	d.codes.forget(code)
 	key, expires = d.keys.issue(found.grant, now, KeyTTL)
 	return key, expires, true
-}
-
-// Valid reports whether key was issued by d and has not expired.
-//
-// Deprecated: Use Lookup.
-func (d *SignInDesk) Valid(key string, now time.Time) bool {
-	_, _, ok := d.Lookup(key, now)
-	return ok
 }
 
 // Lookup returns the grant and the expiry time of a valid key.

@@ -42,8 +42,6 @@ type Options struct {
 	// Names lists additional host names under which browsers and proxies may
 	// reach Address.
 	Names []string
-	// CombinedMetrics sets api.Options.CombinedMetrics.
-	CombinedMetrics bool
 	// Challenge is the "IP:port" to which nginx forwards ACME challenges.
 	Challenge string
 	// Now is the API's clock. The default is time.Now.
@@ -226,7 +224,6 @@ func (l *Listeners) Serve(ctx context.Context, b server.Backend) error {
 	one := func(on net.Listener, opts server.Options) {
 		opts.Log, opts.Stopping, opts.SignIns, opts.Page, opts.Now = log, ctx.Done(), &signIns, l.URL(), l.options.Now
 		g.Go(func() error {
-			opts.CombinedMetrics = l.options.CombinedMetrics
 			opts.Audit = trail
 			h, err := server.Handler(b, opts)
 			if err != nil {

@@ -17,14 +17,6 @@ var files embed.FS
 // connecting to anything from another origin, and turning strings into markup.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
-// Register serves the web UI at "/" and its files under "/ui/".
-//
-// Deprecated: Use Handler.
-func Register(mux *http.ServeMux) {
-	mux.Handle("GET /{$}", Handler())
-	mux.Handle("GET /ui/", Handler())
-}
-
 // Handler serves the web UI at "/" and its files under "/ui/".
 func Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

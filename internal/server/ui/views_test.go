@@ -26,7 +26,7 @@ func TestWebUIShowsCluster(t *testing.T) {
 	for _, view := range [][]string{
 		{"", "worker is down", "api.example.com 1.4 3/4", "alpha Ready Leader"},
 		{"alerts", "services.backend.<img src=x onerror=alert(1)>: unknown key", "cannot connect to queue", "Nothing is silenced"},
-		{"service/backend", "Requests", "Latency", "p95", "backend-4 Assigned"},
+		{"services/backend", "Requests", "Latency", "p95", "backend-4 Assigned"},
 		{"services/backend/scaling", "backend stays at 4", "backend scales from 2 to 4", "Try other settings"},
 		{"services/backend/configuration", "2 cores", "DATABASE_URL"},
 		{"services/worker/events", "cannot connect to queue"},

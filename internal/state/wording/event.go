@@ -14,7 +14,7 @@ import (
 // Told returns the event as shown to users and API clients, with its message
 // and severity filled in, and with its project in the commands that it suggests.
 func Told(e state.Event) state.Event {
-	e.Message, e.FormerKind = Event(e), formerKind(e.Kind)
+	e.Message = Event(e)
 	e.Severity = cmp.Or(e.Severity, state.SeverityOf(e.Kind))
 	return withCommands(e)
 }

@@ -26,7 +26,7 @@ func Missing(t testing.TB, what string) {
 }
 
 func required(getenv func(string) string, tier Tier) bool {
-	return tier != TierUnit && (getenv("CI") != "" || getenv(TierVariable) != "" || getenv("SUPERVISORD_TEST_STRICT") == "1")
+	return tier != TierUnit && (getenv("CI") != "" || getenv(TierVariable) != "")
 }
 
 // Tool returns the path of an executable in PATH, /usr/sbin or /sbin. If there is

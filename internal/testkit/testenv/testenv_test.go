@@ -16,8 +16,6 @@ func TestTierAndStrictness(t *testing.T) {
 		{name: "make unit", variable: TierVariable, value: "unit", tier: TierUnit},
 		{name: "make test", variable: TierVariable, value: "test", tier: TierTest, strict: true},
 		{name: "the variable beats -short", variable: TierVariable, value: "full", short: true, tier: TierFull, strict: true},
-		{name: "deprecated full", variable: "SUPERVISORD_TEST_FULL", value: "1", tier: TierFull},
-		{name: "deprecated strict", variable: "SUPERVISORD_TEST_STRICT", value: "1", tier: TierCI, strict: true},
 	} {
 		getenv := func(name string) string { return map[string]string{tc.variable: tc.value}[name] }
 		tier, err := selectTier(getenv, tc.short)

@@ -45,8 +45,6 @@ func selectTier(getenv func(string) string, short bool) (Tier, error) {
 		return named, nil
 	case short:
 		return TierUnit, nil
-	case getenv("SUPERVISORD_TEST_FULL") == "1": // Deprecated: set TierVariable.
-		return TierFull, nil
 	}
 	return TierCI, nil
 }

@@ -38,7 +38,7 @@ func (f *ConfirmFlags) Register(c *cobra.Command) {
 	c.Flags().BoolVar(&f.NoVersionCheck, "no-version-check", false, "start a database even if its new image seems unable to open its data")
 }
 
-// Confirmed returns nil if no flag is set, because older daemons reject the field.
+// Confirmed returns nil if no flag is set.
 func (f *ConfirmFlags) Confirmed() *state.Confirmation {
 	if len(f.Storage) == 0 && f.Project == "" {
 		return nil

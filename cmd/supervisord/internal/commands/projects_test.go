@@ -1,10 +1,6 @@
 package commands
 
 import (
-	"net/http"
-	"net/http/httptest"
-	"strings"
-	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -46,24 +42,5 @@ func cmdProject(ts *testscript.TestScript, _ bool, args []string) {
 		})
 	default:
 		ts.Fatalf("unknown: project %s", args[0])
-	}
-}
-
-// An older daemon ignores the project, so it must not get any change.
-func TestProjectCommandsLeaveOlderDaemonAlone(t *testing.T) {
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
-			t.Errorf("the daemon got %s %s", r.Method, r.URL)
-		}
-		http.Error(w, `{"error": "no such endpoint: /v1/projects"}`, http.StatusNotFound)
-	}))
-	defer older.Close()
-	for _, line := range []string{"down --yes", "rollback", "stop web", "deploy --image web=web:2", "exec web true"} {
-		var out strings.Builder
-		args := append([]string{"--url", older.URL, "--project", "staging"}, strings.Fields(line)...)
-		code := Program{Args: args, Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out}.Run(t.Context())
-		if code != 4 || !strings.Contains(out.String(), "does not support side projects") {
-			t.Errorf("%s: exit code %d: %s", line, code, &out)
-		}
 	}
 }

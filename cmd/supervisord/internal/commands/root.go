@@ -118,7 +118,7 @@ the topics commands, flags and exit-codes.
 				return err
 			}
 			operate.ImplyContext(e, cmd)
-			return e.FillDeprecated(cmd)
+			return nil
 		},
 	}
 	root.SetIn(e.In)

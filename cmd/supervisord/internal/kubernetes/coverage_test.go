@@ -15,7 +15,6 @@ func meaningless() map[string]string {
 		bookkeeping = "identifies a revision"
 		deployed    = "is set only in a deployed spec"
 		external    = "is set only for external databases"
-		deprecated  = "is deprecated"
 		claim       = "is covered by the note that the claim starts empty"
 	)
 	return map[string]string{
@@ -33,7 +32,6 @@ func meaningless() map[string]string {
 		"Services.Declared": deployed, "Services.Container.Named": deployed, "Services.Container.Digest": deployed,
 		"Services.Database.Address": external, "Services.Database.Backup": external, "Services.Database.Login": external,
 		"Services.Database.Name": "repeats the service's name", "Services.Database.Engine": "only selects the default port",
-		"Services.Autoscale.CPU": deprecated, "Services.Autoscale.Memory": deprecated,
 		"Services.HasBuild":      "only keeps the last build at a deploy; the export names the image",
 		"Services.Ingress.Users": "is the content of basic_auth, whose note covers it",
 		"Services.SharedMounts":  claim, "Volumes.External": claim, "Services.Container.Mounts.NoCopy": claim,

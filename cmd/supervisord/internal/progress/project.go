@@ -32,8 +32,7 @@ func (w *Watch) RemoveProject(ctx context.Context, client *api.Client, name stri
 	p, err := client.RemoveProject(ctx, name, api.RemoveProject{Volumes: volumes, By: w.User()})
 	missing := errors.Is(err, api.ErrNotFound)
 	if missing {
-		// An older daemon also responds with "not found", but cannot list projects.
-		p, _, err = FindProject(ctx, client, name)
+		p, err = api.Project{Name: name, State: api.ProjectRemoved}, nil
 	} else if err == nil && !w.Detach {
 		p, err = w.awaitRemoval(ctx, client, p)
 	}

@@ -23,7 +23,7 @@ func (w *Watch) AwaitProject(ctx context.Context, client *api.Client, counts fun
 	defer cancel()
 	err := w.await(ctx, client.Readiness, counts, pollInterval)
 	if errors.Is(err, api.ErrNotFound) {
-		// The hosts are upgraded after their clients.
+		// A daemon of 1.0.0-rc.1 lacks the route, and the hosts are upgraded after their clients.
 		fmt.Fprintln(w.Err, "warning: only the services of the release were checked, because the daemon is an older version")
 		return nil
 	}

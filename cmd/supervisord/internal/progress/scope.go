@@ -6,8 +6,7 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// scope selects the events of a release, a canary or a host. The zero scope selects all events,
-// because an older daemon does not report a release's services.
+// scope selects the events of a release, a canary or a host. The zero scope selects all events.
 type scope struct {
 	services []string
 	// revision is the release's revision. Events of later revisions explain its end.

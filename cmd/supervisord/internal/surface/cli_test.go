@@ -16,7 +16,7 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-// allCommands returns every command, including hidden and deprecated ones.
+// allCommands returns every command, including hidden ones.
 func allCommands() []*cobra.Command {
 	all := []*cobra.Command{commands.New(cli.Env{Version: "1", Out: io.Discard, Err: io.Discard, To: &cli.Connection{}})}
 	all[0].InitDefaultVersionFlag()
@@ -64,9 +64,6 @@ func variables(*testing.T) (entries []string) {
 				entries = append(entries, c.CommandPath()+" "+name)
 			}
 		})
-		for _, name := range cli.DeprecatedFlags(c) {
-			entries = append(entries, c.CommandPath()+" "+cli.Variable(name))
-		}
 	}
 	return entries
 }

@@ -27,13 +27,6 @@ func ID(ctx context.Context, host, image string) (id string, err error) {
 	return i.ID, nil
 }
 
-// Save writes an image of the Docker engine at host, as docker save does.
-//
-// Deprecated: Use SaveFor.
-func Save(ctx context.Context, host, image string, to io.Writer) error {
-	return SaveFor(ctx, host, image, "", to)
-}
-
 // SaveFor writes an image of the Docker engine at host, as docker save does. It prefers the image's
 // variant for a platform such as "linux/amd64". If there is none, or Docker is too old to select
 // one, Docker chooses.

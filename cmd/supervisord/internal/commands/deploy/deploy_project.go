@@ -55,25 +55,12 @@ func (f *deployFlags) collect(ctx context.Context, text string) (*state.Bundle, 
 	return &c.Bundle, f.checkNotMainFiles(c.Bundle)
 }
 
-// send posts a deploy. A daemon that does not accept projects gets only the text.
+// send posts a deploy. If the daemon rejects a file that is also invalid here, the error has both reasons.
 func (f *deployFlags) send(ctx context.Context, client *api.Client, d api.Deploy) (api.Deployed, error) {
 	client = client.WithProjectOptions(f.projectOptions())
 	begun, err := client.Deploy(ctx, d)
-	e, rejected := errors.AsType[*api.Error](err)
-	switch {
-	case !rejected:
-		return begun, err
-	case e.Status == http.StatusUnprocessableEntity && f.invalid != nil:
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == http.StatusUnprocessableEntity && f.invalid != nil {
 		return begun, cli.Invalid(fmt.Errorf("%w\nwith the cluster's files and variables: %w", f.invalid, err))
-	case d.Project == nil || !strings.Contains(e.Message, `unknown field "project"`):
-		return begun, err
-	case len(d.Project.Overrides) > 0:
-		return begun, errors.New("--override requires a newer daemon; upgrade the hosts")
-	}
-	ignored := len(d.Project.Files)+len(d.Project.Environment) > 0
-	d.Project = nil
-	if begun, err = client.Deploy(ctx, d); ignored {
-		begun.Warnings = append(begun.Warnings, "the daemon is an older version, so it reads variables and files on its host, not where you deploy from")
 	}
 	return begun, err
 }

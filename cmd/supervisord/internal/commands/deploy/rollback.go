@@ -115,17 +115,12 @@ func rollback(ctx context.Context, client *api.Client, w *progress.Watch, body a
 func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch, body api.Rollback, yes bool) error {
 	body.WithData = true
 	plan, err := client.PlanRollback(ctx, body)
-	if errors.Is(err, api.ErrNotFound) && body.Data == nil {
-		plan, err = planOnOlderDaemon(ctx, client, body.Revision)
-	} else if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" && errors.Is(err, api.ErrRefused) {
-		// A missing backup has the same exit code whichever version finds it.
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Hint != "" && errors.Is(err, api.ErrRefused) {
+		// A missing backup exits with code 1, as a failed check does.
 		err = fmt.Errorf("%s; %s", e.Message, e.Hint)
 	}
 	if err != nil {
 		return err
-	}
-	if body.Data != nil && plan.Active == 0 {
-		return errors.New("nothing was changed: the daemon does not support --backup; upgrade it")
 	}
 	if plan.Repeated {
 		// If the first rollback finished meanwhile, the names of the backups would ask for a second restore.
@@ -144,19 +139,10 @@ func rollbackWithData(ctx context.Context, client *api.Client, w *progress.Watch
 	}
 	// The default may have changed since the confirmation.
 	body.Revision = plan.Revision
-	body.WithData = !plan.ClientRestores
 	body.Active = plan.Active
-	if body.WithData {
-		// Scripts rely on the data being restored when the command exits, even with --detach.
-		w.Detach = false
-		// Polling outlasts a restart of the daemon, unlike one long request.
-		body.Detach = len(plan.LoadsFirst) > 0
-		return rollback(ctx, client, w, body)
-	}
-	body.Data = nil
-	if err := rollback(ctx, client, w, body); err != nil {
-		fmt.Fprintf(w.Err, "no data was restored; the backups of revision %d are %s\n", body.Revision, backupIDs(plan.Backups))
-		return err
-	}
-	return restoreAll(ctx, client, w.Env, plan.Backups)
+	// Scripts rely on the data being restored when the command exits, even with --detach.
+	w.Detach = false
+	// Polling outlasts a restart of the daemon, unlike one long request.
+	body.Detach = len(plan.LoadsFirst) > 0
+	return rollback(ctx, client, w, body)
 }

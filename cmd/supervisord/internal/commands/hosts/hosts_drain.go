@@ -86,7 +86,7 @@ func awaitDrained(ctx context.Context, client *api.Client, e cli.Env, h api.Host
 	limited, cancel := cli.WithTimeout(ctx, timeout)
 	defer cancel()
 	if h.Drain == nil {
-		// This is a pool host, or the daemon has an earlier version or has not applied the drain yet.
+		// This is a pool host, or the daemon has not applied the drain yet.
 		err := awaitEmpty(limited, client, e, h.Name, timeout)
 		if err == nil {
 			h, err = client.Host(ctx, h.Name)

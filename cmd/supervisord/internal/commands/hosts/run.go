@@ -42,7 +42,6 @@ func (f *runFlags) register(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.WAN, "wan", false, "use longer timeouts for high-latency links between hosts; set it on every host")
 	fs.StringVar(&o.Listen, "listen", o.Listen, "TCP address of the API and web UI; empty to disable")
 	fs.StringSliceVar(&o.AllowHosts, "allow-host", nil, "additional hostnames for the API and web UI, for example behind a proxy; implies --require-token")
-	fs.BoolVar(&o.CombinedMetrics, "combined-metrics", false, "also serve the metrics of /metrics/cluster on /metrics")
 	fs.StringVar(&f.tokenFile, "token-file", "", "file containing a token with the admin role; must be readable only by its owner")
 	fs.BoolVar(&o.RequireToken, "require-token", false, "require a token for the status and metrics from callers on this host too")
 	fs.StringVar(&o.TLSCert, "tls-cert", "", "certificate chain file for the API's TCP address, reloaded when it changes (default: issued by the cluster CA if --listen is not loopback)")
@@ -140,7 +139,7 @@ time it starts.`,
 	cli.Settings(c.Flags(), f.register)
 	cli.GroupFlags(c, "Cluster flags", "host", "address", "peer-listen", "label", "host-grace", "wan")
 	cli.GroupFlags(c, "API and web UI flags",
-		"listen", "allow-host", "require-token", "token-file", "tls-cert", "tls-key", "run-dir", "socket-group", "combined-metrics")
+		"listen", "allow-host", "require-token", "token-file", "tls-cert", "tls-key", "run-dir", "socket-group")
 	cli.GroupFlags(c, "nginx flags", "nginx", "nginx-conf", "nginx-dir", "nginx-pid", "nginx-access-log", "nginx-error-log", "nginx-reload")
 	cli.GroupFlags(c, "nginx address flags", "nginx-listen", "nginx-listen-tls", "nginx-challenge", "nginx-status")
 	return c

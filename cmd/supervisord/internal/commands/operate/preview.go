@@ -57,8 +57,6 @@ func recordedLoad(ctx context.Context, client *api.Client, name string, to time.
 	resources := detail.Definition.Resources
 	s := recordedService{Name: name, Limits: capacity.Limits{CPU: resources.CPULimit, Memory: resources.MemoryLimit}}
 	if detail.Policy != nil {
-		//lint:ignore SA1019 The client sets these fields; a policy from a file, which this one is compared with, has none.
-		detail.Policy.CPU, detail.Policy.Memory = autoscale.Band{}, autoscale.Band{}
 		s.Policy = *detail.Policy
 		s.autoscaled = true
 	}

@@ -179,7 +179,7 @@ func notableInstances(a statusAnswer) []api.Instance {
 	return slices.DeleteFunc(slices.Clone(a.Instances), func(i api.Instance) bool {
 		serving := i.Serving && (i.Routed || i.Address == "")
 		settled := serving || i.Phase == state.Done || i.Phase == state.Parked
-		return calm[i.Service] && settled && !i.Canary && !i.IsAdopted()
+		return calm[i.Service] && settled && i.Role != state.RoleCanary && !i.IsAdopted()
 	})
 }
 

@@ -73,30 +73,21 @@ func stateCell(v api.Service) console.Cell {
 		cell.As = console.Bad
 	case api.ServiceStopped, api.ServiceScheduled, api.ServiceAsleep:
 		cell.As = console.Faint
-	case "":
-		// A daemon of an earlier version reports only the state of jobs.
-		if cell = (console.Cell{Text: "–"}); v.Job != nil {
-			cell.Text = console.OrDash(string(v.Job.State))
-		}
 	}
 	return cell
 }
 
 // readyCell shows how many of a service's desired instances serve.
 func readyCell(v api.Service) console.Cell {
-	working := v.Serving
-	if v.State == "" {
-		working = v.Phases.Ready - v.Unhealthy
-	}
 	switch {
 	case v.Job != nil:
 		return console.Cell{Text: "–"}
-	case working >= v.Desired:
-		return console.Cell{Text: fmt.Sprintf("%d/%d", working, v.Desired), As: console.Good}
-	case working == 0:
+	case v.Serving >= v.Desired:
+		return console.Cell{Text: fmt.Sprintf("%d/%d", v.Serving, v.Desired), As: console.Good}
+	case v.Serving == 0:
 		return console.Cell{Text: fmt.Sprintf("0/%d", v.Desired), As: console.Bad}
 	}
-	return console.Cell{Text: fmt.Sprintf("%d/%d", working, v.Desired), As: console.Warn}
+	return console.Cell{Text: fmt.Sprintf("%d/%d", v.Serving, v.Desired), As: console.Warn}
 }
 
 // serviceNote describes what an operator or a release has set, or else the

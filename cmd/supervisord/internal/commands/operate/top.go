@@ -127,10 +127,6 @@ func loads(a statusAnswer) []load {
 			if i.Sample.Queued != nil {
 				l.Queued += *i.Sample.Queued
 			}
-			// A daemon of an earlier version reports traffic only by instance.
-			l.Requests += i.Sample.Use[autoscale.Requests]
-			l.Errors += i.Sample.Errors
-			l.LatencyP95 = max(l.LatencyP95, i.Sample.Use[autoscale.LatencyP95])
 		}
 		if v.Traffic != nil {
 			l.Traffic = *v.Traffic

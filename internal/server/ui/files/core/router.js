@@ -2,9 +2,6 @@
 import { withQuery } from "./api.js";
 import { createStore, useStore } from "./store.js";
 
-// renamed maps the sections of earlier versions to theirs today.
-const renamed = new Map([["service", "services"], ["host", "hosts"], ["revision", "revisions"]]);
-
 function decode(text) {
   try {
     return decodeURIComponent(text);
@@ -16,7 +13,7 @@ function decode(text) {
 function parse() {
   const [, path, search] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/s);
   const [section = "", ...rest] = path.split("/").map(decode);
-  return { path, section: renamed.get(section) ?? section, rest, query: Object.fromEntries(new URLSearchParams(search)) };
+  return { path, section, rest, query: Object.fromEntries(new URLSearchParams(search)) };
 }
 
 export const route = createStore(parse());

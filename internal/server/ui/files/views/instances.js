@@ -33,8 +33,8 @@ const reasonOf = (i) => troubleOf(i) || (["draining", "failed"].includes(i.phase
 /** @param {Props<{instance: api.Instance}>} props */
 const Status = ({ instance: i, pill }) => html`
   <${State} state=${stateOf(i)} title=${reasonOf(i)} pill=${pill} />
-  ${i.canary && html`<${Tag}>canary<//>`}
-  ${i.outdated && !i.canary && html`<${Tag} title="Runs an earlier definition">outdated<//>`}`;
+  ${i.role === "canary" && html`<${Tag}>canary<//>`}
+  ${i.outdated && i.role !== "canary" && html`<${Tag} title="Runs an earlier definition">outdated<//>`}`;
 
 /** @type {Column<api.Instance>[]} */
 const columns = [
