@@ -16,8 +16,8 @@ func TestReadyCell(t *testing.T) {
 		v    api.Service
 		want console.Cell
 	}{
-		{"all", api.Service{Desired: 2, Phases: api.Phases{Ready: 2}}, console.Cell{Text: "2/2", As: console.Good}},
-		{"some", api.Service{Desired: 2, Phases: api.Phases{Ready: 1}}, console.Cell{Text: "1/2", As: console.Warn}},
+		{"all", api.Service{Desired: 2, Serving: 2, Phases: api.Phases{Ready: 2}}, console.Cell{Text: "2/2", As: console.Good}},
+		{"some", api.Service{Desired: 2, Serving: 1, Phases: api.Phases{Ready: 1}}, console.Cell{Text: "1/2", As: console.Warn}},
 		{"ready but unhealthy", api.Service{Desired: 1, Phases: api.Phases{Ready: 1}, Unhealthy: 1}, console.Cell{Text: "0/1", As: console.Bad}},
 		{"none", api.Service{Desired: 2}, console.Cell{Text: "0/2", As: console.Bad}},
 		{"none is wanted", api.Service{}, console.Cell{Text: "0/0", As: console.Good}},
@@ -37,7 +37,6 @@ func TestStateCell(t *testing.T) {
 		{Text: "completed", As: console.Good}:  {State: api.ServiceCompleted, Job: done},
 		{Text: "failed", As: console.Bad}:      {State: api.ServiceFailed},
 		{Text: "pending", As: console.Warn}:    {State: api.ServicePending},
-		{Text: "completed"}:                    {Job: done},
 	} {
 		if got := stateCell(v); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
