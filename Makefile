@@ -18,7 +18,7 @@ FULL    := SUPERVISORD_TEST_TIER=full
 # The commit time orders the packages that have the same version number.
 DEBVERSION ?= $(NUMBER)+$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0)
 
-.PHONY: all help build deb deb-path release publish vulncheck demo test test-ci test-release test-full test-hosts test-vm test-databases unit lint lint-ui lint-scripts bench soak chaos sim docs clean
+.PHONY: all help build deb deb-path release publish vulncheck demo test test-ci test-release test-full test-hosts test-vm test-databases unit lint lint-ui lint-scripts bench soak chaos sim generate clean
 
 all: build
 
@@ -182,8 +182,13 @@ bench-rest: ## Measure the CPU and memory of the daemon
 	./.ci/install ci
 	$(GO) test ./test/e2e -run '^$$' -bench '^BenchmarkFortyContainers$$' -benchtime 1x -timeout 30m
 
-# Regenerates docs/reference and docs/man.
-docs: ## Regenerate the reference and the man pages
+# Rewrites everything that is derived from the code. Read the diff before you commit it.
+GOLDEN := ./autoscale ./lbconfig ./systemd ./internal/demo ./internal/project/compose ./internal/project/draft \
+	./internal/server ./internal/server/notify ./internal/server/statuspage ./internal/state/wording \
+	./cmd/supervisord/internal/commands ./cmd/supervisord/internal/kubernetes
+generate: ## Regenerate the reference, the man pages, the surface lists and the golden files
+	SUPERVISORD_TEST_TIER=unit $(GO) test $(GOLDEN) -count=1 -update
+	$(GO) test ./cmd/supervisord/internal/surface -run TestRemovalsHaveUpgradeSteps -count=1 -append
 	$(GO) test ./cmd/supervisord/internal/reference -run TestDocsAreUpToDate -count=1 -update
 
 # Takes screenshots of every view of the web UI, and updates those in the README and docs.

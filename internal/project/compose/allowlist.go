@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// allowlist applies restrictedKeys to a preview, or to a project that a project token deploys:
+// allowlist limits a preview, or a project that a project token deploys, to the keys whose rows set previews:
 //
 //   - A declared preview ignores the other keys unless its declaration grants them, so that production's
 //     file works unchanged. A value that is not allowed is an error.
@@ -14,6 +14,7 @@ import (
 //   - In any other preview, they cause a warning. The cluster rejects what a permanent project uses too.
 type allowlist struct {
 	*report
+	// allowed maps the pattern of each allowed mapping to its allowed keys. restrictValues limits some of their values.
 	allowed map[string][]string
 	// known is the set of the paths of all keys. Other tools' extensions and free-form keys are not in it.
 	known map[string]bool
@@ -21,13 +22,31 @@ type allowlist struct {
 
 func newAllowlist(r *report) *allowlist {
 	a := &allowlist{r, map[string][]string{}, map[string]bool{}}
-	for path, keys := range restrictedKeys() {
-		a.allowed[path] = strings.Fields(keys)
+	keys, denied := Keys(), map[string]bool{}
+	for _, k := range keys {
+		a.known[k.Pattern()] = true
+		if !k.Previews {
+			denied[k.Pattern()] = true
+		}
 	}
-	for _, k := range Keys() {
-		a.known[strings.ReplaceAll(k.Path, "[]", "")] = true
+	for _, k := range keys {
+		a.allow(strings.Split(k.Pattern(), "."), denied)
 	}
+	// The options of a log driver are free-form, so they have no rows.
+	a.allowed[strings.TrimSuffix(logOptions, ".")] = []string{"compress", "max-file", "max-size", "mode", "tag"}
 	return a
+}
+
+// allow adds each part of a key's pattern to the mapping that has it, up to the first part that is denied.
+func (a *allowlist) allow(parts []string, denied map[string]bool) {
+	for n, name := range parts {
+		if denied[strings.Join(parts[:n+1], ".")] {
+			return
+		}
+		if parent := strings.Join(parts[:n], "."); !slices.Contains(a.allowed[parent], name) {
+			a.allowed[parent] = append(a.allowed[parent], name)
+		}
+	}
 }
 
 // child returns the path of a key in the mapping with a path, and whether the key is allowed.
@@ -137,7 +156,7 @@ func (b *builder) restrictKeys() {
 	b.allowlist.check("", nil, root)
 }
 
-// check checks the value at p, whose path in restrictedKeys is path.
+// check checks the value at p, whose pattern is path.
 func (a *allowlist) check(path string, p place, v *value) {
 	for i, item := range v.items {
 		a.check(path, p.child(index(i)), item)

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -43,28 +44,90 @@ func readAutoscale(r *report, p place, v *value) (out scaling) {
 	var parking state.Parking
 	var own *state.OwnMetric
 	var idle time.Duration
-	known := map[string]shape{
-		"min":          readBound(&policy.Min, 0),
-		"max":          readBound(&policy.Max, 1),
-		"idle":         into(&idle, readDuration),
-		"sample_every": into(&policy.SampleEvery, readDuration),
-		"warm_up":      into(&policy.WarmUp, readPause),
-		"scale_out":    readPace(&policy.Out),
-		"scale_in":     readPace(&policy.In),
-		"schedule":     readBounds(&policy.Schedule),
-		"cpu":          readBand(&policy.Bands[autoscale.CPU]),
-		"memory":       readBand(&policy.Bands[autoscale.Memory]),
-		"requests":     readRequestThreshold(map[string]shape{"per_instance": upTo(&policy.Bands[autoscale.Requests], readPerSecond)}),
-		"in_flight":    readRequestThreshold(map[string]shape{"per_instance": upTo(&policy.Bands[autoscale.InFlight], readCount)}),
-		"latency": readRequestThreshold(map[string]shape{
-			"p50": upTo(&policy.Bands[autoscale.LatencyP50], readSeconds),
-			"p95": upTo(&policy.Bands[autoscale.LatencyP95], readSeconds),
-			"p99": upTo(&policy.Bands[autoscale.LatencyP99], readSeconds),
-		}),
-		"metric": readOwnMetric(&own, &policy.Bands[autoscale.Own]),
-		"park":   into(&parking.For, readDuration),
-		"spares": func(r *report, p place, v *value) { parking.Spares = int(readInt(r, p, v, 0, maxInstances)) },
-		"unpark": readUnpark(&parking.Unpark),
+	const sameForMemory = "the equivalent threshold for memory usage"
+	usual := autoscale.Policy{}.WithDefaults()
+	known := table{
+		"min": {
+			read: readBound(&policy.Min, 0), previews: true,
+			doc: "minimum number of instances; with 0, an idle service sleeps",
+		},
+		"max": {read: readBound(&policy.Max, 1), previews: true, doc: "maximum number of instances"},
+		"idle": {
+			read: into(&idle, readDuration), previews: true,
+			doc: "time without requests or work after which a service with `min: 0` sleeps (default 15m)",
+		},
+		"sample_every": {
+			read: into(&policy.SampleEvery, readDuration), previews: true,
+			doc:        fmt.Sprintf("sampling interval, at least 250ms (default %s)", usual.SampleEvery),
+			kubernetes: "the interval is a setting of the cluster",
+		},
+		"warm_up": {
+			read: into(&policy.WarmUp, readPause), previews: true,
+			doc: fmt.Sprintf("time after startup during which an instance's usage does not "+
+				"count as load (default %s)", usual.WarmUp),
+			kubernetes: "the warm-up period is a setting of the cluster",
+		},
+		"scale_out": {read: readScaleOut(&policy.Out, usual.Out), previews: true},
+		"scale_in":  {read: readScaleIn(&policy.In, usual.In), previews: true},
+		"schedule": {
+			read: readBounds(&policy.Schedule), previews: true,
+			kubernetes: "an HPA has no schedule; KEDA's cron scaler has one",
+		},
+		"cpu": {
+			previews: true,
+			read: readBand(&policy.Bands[autoscale.CPU], "scale out when average CPU usage is above this percentage of the limit",
+				"scale in when average CPU usage is below this percentage of the limit"),
+		},
+		"memory": {read: readBand(&policy.Bands[autoscale.Memory], sameForMemory, sameForMemory), previews: true},
+		"requests": {
+			previews: true,
+			read: readRequestThreshold(table{
+				"per_instance": {
+					read: upTo(&policy.Bands[autoscale.Requests], readPerSecond), previews: true,
+					doc: "target requests per second per instance, such as `50/s`; requires `x-ingress`",
+				},
+			}),
+		},
+		"in_flight": {
+			previews: true,
+			read: readRequestThreshold(table{
+				"per_instance": {
+					read: upTo(&policy.Bands[autoscale.InFlight], readCount), previews: true,
+					doc: "target number of in-flight requests per instance; " +
+						"without `x-ingress`, open connections from other services",
+				},
+			}),
+		},
+		"latency": {
+			previews: true,
+			read: readRequestThreshold(table{
+				"p50": {
+					read: upTo(&policy.Bands[autoscale.LatencyP50], readSeconds), previews: true,
+					doc: "objective for the median response time; missing it adds up to 40% more instances",
+				},
+				"p95": {
+					read: upTo(&policy.Bands[autoscale.LatencyP95], readSeconds), previews: true,
+					doc: "the same for the 95th percentile",
+				},
+				"p99": {
+					read: upTo(&policy.Bands[autoscale.LatencyP99], readSeconds), previews: true,
+					doc: "the same for the 99th percentile",
+				},
+			}),
+		},
+		"metric": {
+			read: readOwnMetric(&own, &policy.Bands[autoscale.Own]), previews: true,
+			kubernetes: "configure how the metric is read in Prometheus and its adapter",
+		},
+		"park": {
+			read: into(&parking.For, readDuration), previews: true,
+			doc: "how long a scaled-in instance stays paused so that it can resume immediately (default: none)",
+		},
+		"spares": {
+			read: func(r *report, p place, v *value) { parking.Spares = int(readInt(r, p, v, 0, maxInstances)) }, previews: true,
+			doc: "number of paused instances kept ready to serve (default 0)",
+		},
+		"unpark": {read: readUnpark(&parking.Unpark), previews: true},
 	}
 	rules{closed: true, known: known}.check(r, p, v)
 	for _, name := range []string{"min", "max"} {
@@ -115,16 +178,35 @@ func readOwnMetric(at **state.OwnMetric, band *autoscale.Band) shape {
 	return func(r *report, p place, v *value) {
 		before := len(r.errs)
 		var m state.OwnMetric
-		rules{closed: true, known: map[string]shape{
-			"path":         into(&m.Path, readPath("/metrics")),
-			"port":         into(&m.Port, readPort),
-			"name":         into(&m.Name, readSeriesName),
-			"labels":       readHealthHeaders(&m.Labels),
-			"command":      into(&m.Command, readShell),
-			"in":           into(&m.In, readText),
-			"shared":       into(&m.Shared, readBool),
-			"every":        into(&m.Every, readOwnEvery),
-			"per_instance": upTo(band, readAmount),
+		rules{closed: true, known: table{
+			"path": {
+				read: into(&m.Path, readPath("/metrics")), previews: true,
+				doc: "path of each instance's Prometheus metrics, such as `/metrics`",
+			},
+			"port": {read: into(&m.Port, readPort), previews: true, doc: "metrics port (default: the `x-ingress` port)"},
+			"name": {
+				read: into(&m.Name, readSeriesName), previews: true,
+				doc: "metric name; for a counter, its per-second rate is used",
+			},
+			"labels": {read: readHealthHeaders(&m.Labels), previews: true, doc: "labels to match; matching series are summed"},
+			"command": {
+				read: into(&m.Command, readShell), previews: true,
+				doc: "command that prints the value for the entire service; it runs in one instance on each host",
+			},
+			"in": {
+				read: into(&m.In, readText), previews: true,
+				doc: "another service in which `command` runs, so that the metric can wake a sleeping worker",
+			},
+			"shared": {
+				read: into(&m.Shared, readBool), previews: true,
+				doc: "every instance reports the same value, such as the length of a shared queue " +
+					"(default false: the values are summed)",
+			},
+			"every": {
+				read: into(&m.Every, readOwnEvery), previews: true,
+				doc: "polling interval (default 5s, or 15s with `command`)",
+			},
+			"per_instance": {read: upTo(band, readAmount), previews: true, doc: "target value per instance"},
 		}}.check(r, p, v)
 		if v.kind != mapKind || len(r.errs) > before {
 			return
@@ -152,17 +234,28 @@ func readBounds(into *[]autoscale.Scheduled) shape {
 	const want = `a cron expression such as "0 8 * * 1-5", or @daily`
 	return each(func(r *report, p place, v *value) {
 		var s autoscale.Scheduled
-		rules{closed: true, known: map[string]shape{
-			"at": func(r *report, p place, field *value) {
-				str(r, p, field)
-				s.At = readSchedule(r, p, field, zoneOf(v))
-				if strings.HasPrefix(strings.TrimSpace(s.At), "@every") {
-					r.at(p, field, field.written()+" does not specify a time of day", want)
-				}
+		rules{closed: true, known: table{
+			"at": {
+				previews: true,
+				doc: "cron expression (not `@every`) for when this entry's `min` and `max` take effect; " +
+					"they apply until another entry starts",
+				read: func(r *report, p place, field *value) {
+					str(r, p, field)
+					s.At = readSchedule(r, p, field, zoneOf(v))
+					if strings.HasPrefix(strings.TrimSpace(s.At), "@every") {
+						r.at(p, field, field.written()+" does not specify a time of day", want)
+					}
+				},
 			},
-			"timezone": func(r *report, p place, v *value) { s.Timezone = readTimezone(r, p, v) },
-			"min":      readBound(&s.Min, 0),
-			"max":      readBound(&s.Max, 1),
+			"timezone": {
+				read: func(r *report, p place, v *value) { s.Timezone = readTimezone(r, p, v) }, previews: true,
+				doc: "time zone of the cron expression (default UTC)",
+			},
+			"min": {
+				read: readBound(&s.Min, 0), previews: true,
+				doc: "minimum number of instances while this entry applies, within `min` and `max` of `x-autoscale`",
+			},
+			"max": {read: readBound(&s.Max, 1), previews: true, doc: "maximum number of instances while this entry applies"},
 		}}.check(r, p, v)
 		if v.kind == mapKind && v.get("at") == nil {
 			r.path(p.child("at"), "missing", want)
@@ -174,10 +267,16 @@ func readBounds(into *[]autoscale.Scheduled) shape {
 // readUnpark reads the unpark hook, which must have exactly one action.
 func readUnpark(w *state.Wake) shape {
 	return func(r *report, p place, v *value) {
-		rules{closed: true, known: map[string]shape{
-			"signal": into(&w.Signal, readSignal),
-			"exec":   into(&w.Exec, readStrings),
-			"http":   into(&w.HTTP, readPath("/unpark")),
+		rules{closed: true, known: table{
+			"signal": {
+				read: into(&w.Signal, readSignal), previews: true,
+				doc: "signal sent to a parked instance when it resumes, before its health check",
+			},
+			"exec": {read: into(&w.Exec, readStrings), previews: true, doc: "command run in a parked instance when it resumes"},
+			"http": {
+				read: into(&w.HTTP, readPath("/unpark")), previews: true,
+				doc: "path requested with GET on the `x-ingress` port when a parked instance resumes",
+			},
 		}}.check(r, p, v)
 		if v.kind == mapKind && len(v.names) != 1 {
 			r.path(p, strconv.Itoa(len(v.names))+" keys", "one of exec, http and signal")
@@ -255,11 +354,11 @@ func into[T any](at *T, read func(*report, place, *value) T) shape {
 	return func(r *report, p place, v *value) { *at = read(r, p, v) }
 }
 
-func readBand(band *autoscale.Band) shape {
+func readBand(band *autoscale.Band, aboveDoc, belowDoc string) shape {
 	return func(r *report, p place, v *value) {
-		rules{closed: true, known: map[string]shape{
-			"scale_out_above": into(&band.Above, readPercent),
-			"scale_in_below":  into(&band.Below, readPercent),
+		rules{closed: true, known: table{
+			"scale_out_above": {read: into(&band.Above, readPercent), previews: true, doc: aboveDoc},
+			"scale_in_below":  {read: into(&band.Below, readPercent), previews: true, doc: belowDoc},
 		}}.check(r, p, v)
 		for _, name := range []string{"scale_out_above", "scale_in_below"} {
 			if v.kind == mapKind && v.get(name) == nil {
@@ -270,7 +369,7 @@ func readBand(band *autoscale.Band) shape {
 }
 
 // readRequestThreshold reads a per-instance threshold for a request metric.
-func readRequestThreshold(known map[string]shape) shape {
+func readRequestThreshold(known table) shape {
 	return func(r *report, p place, v *value) {
 		rules{closed: true, known: known}.check(r, p, v)
 		if v.kind == mapKind && len(v.names) == 0 {
@@ -320,12 +419,49 @@ func readSeconds(r *report, p place, v *value) float64 {
 	return d.Seconds()
 }
 
-func readPace(pace *autoscale.Pace) shape {
-	return rules{closed: true, known: map[string]shape{
-		"window":        into(&pace.Window, readDuration),
-		"stabilization": into(&pace.Stabilization, readPause),
-		"cooldown":      into(&pace.Cooldown, readPause),
-		"max_step":      into(&pace.MaxStep, readStep),
+func readScaleOut(pace *autoscale.Pace, usual autoscale.Pace) shape {
+	return rules{closed: true, known: table{
+		"window": {
+			read: into(&pace.Window, readDuration), previews: true,
+			doc: "period over which samples are averaged (default: two samples, at least 500ms)",
+		},
+		"stabilization": {
+			read: into(&pace.Stabilization, readPause), previews: true,
+			doc: "how long the load must call for more instances (default: none)",
+		},
+		"cooldown": {
+			read: into(&pace.Cooldown, readPause), previews: true,
+			doc: fmt.Sprintf("minimum time after the previous scale-out (default %s)", usual.Cooldown),
+		},
+		"max_step": {
+			read: into(&pace.MaxStep, readStep), previews: true,
+			doc: fmt.Sprintf("maximum instances added per step (default: %d or the current count, whichever is larger; "+
+				"no limit if the request rate determines the count)", usual.MaxStep.Count),
+		},
+	}}.check
+}
+
+func readScaleIn(pace *autoscale.Pace, usual autoscale.Pace) shape {
+	return rules{closed: true, known: table{
+		"window": {
+			read: into(&pace.Window, readDuration), previews: true,
+			doc: fmt.Sprintf("period over which samples are averaged (default %s)", usual.Window),
+		},
+		"stabilization": {
+			read: into(&pace.Stabilization, readPause), previews: true,
+			doc: fmt.Sprintf("how long the load must call for fewer instances "+
+				"(default %s, less for services that start quickly)", usual.Stabilization),
+		},
+		"cooldown": {
+			read: into(&pace.Cooldown, readPause), previews: true,
+			doc: fmt.Sprintf("minimum time after any scaling change (default %s; shorter for services that start quickly, "+
+				"longer when removing a small fraction of the instances)", usual.Cooldown),
+		},
+		"max_step": {
+			read: into(&pace.MaxStep, readStep), previews: true,
+			doc: fmt.Sprintf("maximum instances removed per step (default: %d or %.0f%%, whichever is larger; "+
+				"more for services that start quickly)", usual.MaxStep.Count, 100*usual.MaxStep.Fraction),
+		},
 	}}.check
 }
 

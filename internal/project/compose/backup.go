@@ -35,9 +35,16 @@ func readBackup(r *report, p place, v *value, image string) *state.Backup {
 	before := len(r.errs)
 	b := &state.Backup{}
 	keys := backupKeys(b)
-	keys["engine"] = into(&b.Engine, readBackupEngine)
+	keys["engine"] = row{
+		read: into(&b.Engine, readBackupEngine),
+		doc:  "`postgres`, `mysql`, `mariadb`, `redis`, `files`, `restic` or `command` (default: detected from the image)",
+	}
 	addStorageKeys(keys, &b.Storage)
-	keys["continuous"] = into(&b.Continuous, readContinuous)
+	keys["continuous"] = row{
+		read: into(&b.Continuous, readContinuous),
+		doc: "`true` or the keys below: archive PostgreSQL's write-ahead log, " +
+			"for [point-in-time recovery](../point-in-time-recovery.md)",
+	}
 	rules{closed: true, known: keys}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil
@@ -57,18 +64,36 @@ func readBackup(r *report, p place, v *value, image string) *state.Backup {
 }
 
 // backupKeys returns the keys common to all backups.
-func backupKeys(b *state.Backup) map[string]shape {
-	return map[string]shape{
-		"database":      into(&b.Database, readText),
-		"schedule":      str,
-		"timezone":      into(&b.Timezone, readTimezone),
-		"keep":          readKeep(&b.Keep),
-		"to":            readTargets(&b.To),
-		"encrypt_to":    readRecipients(&b.EncryptTo),
-		"verify":        str,
-		"before_deploy": into(&b.BeforeDeploy, readBool),
-		"low_priority":  into(&b.LowPriority, readBool),
-		"max_drop":      into(&b.MaxDrop, readMaxDrop),
+func backupKeys(b *state.Backup) table {
+	return table{
+		"database": {read: into(&b.Database, readText), doc: "the only database to back up (default: all)"},
+		"schedule": {
+			read: str,
+			doc:  "when to take backups: a cron expression, `@daily`, `\"@every 6h\"` or `never` (default daily at 03:00, or `never` with `continuous`)",
+		},
+		"timezone": {read: into(&b.Timezone, readTimezone), doc: "time zone of the schedule (default UTC)"},
+		"keep":     {read: readKeep(&b.Keep)},
+		"to": {
+			read: readTargets(&b.To),
+			doc:  "directories and `s3://bucket/prefix` URLs; each gets a copy (default `/var/backups/supervisord`)",
+		},
+		"encrypt_to": {read: readRecipients(&b.EncryptTo), doc: "age public keys"},
+		"verify": {
+			read: str,
+			doc: "when to run restore tests: `daily`, `weekly`, `monthly`, `never` or a cron expression (default `weekly`); " +
+				"the first backup is tested immediately",
+		},
+		"before_deploy": {
+			read: into(&b.BeforeDeploy, readBool),
+			doc: "`true` takes a backup before each release, and `false` before none; by default, a release that runs " +
+				"a migration is backed up first, unless `continuous` covers it",
+		},
+		"low_priority": {read: into(&b.LowPriority, readBool), doc: "dump with low CPU priority, and compress on one core"},
+		"max_drop": {
+			read: into(&b.MaxDrop, readMaxDrop),
+			doc: "pause pruning and report a problem if a backup loses more than this fraction of its rows or size " +
+				"(default 50%; 100% disables the check)",
+		},
 	}
 }
 
@@ -173,8 +198,11 @@ func readKeep(k *backup.Retention) shape {
 		return func(r *report, p place, v *value) { *at = int(readInt(r, p, v, 0, 1000)) }
 	}
 	return func(r *report, p place, v *value) {
-		rules{closed: true, known: map[string]shape{
-			"last": count(&k.Last), "daily": count(&k.Daily), "weekly": count(&k.Weekly), "monthly": count(&k.Monthly),
+		rules{closed: true, known: table{
+			"last":    {read: count(&k.Last), doc: "number of most recent backups to keep"},
+			"daily":   {read: count(&k.Daily), doc: "number of daily backups to keep"},
+			"weekly":  {read: count(&k.Weekly), doc: "number of weekly backups to keep"},
+			"monthly": {read: count(&k.Monthly), doc: "number of monthly backups to keep"},
 		}}.check(r, p, v)
 		if v.kind == mapKind && *k == (backup.Retention{}) && !r.isBad(p) {
 			r.key(p, v, "this would retain no backups", "last, daily, weekly or monthly; omit keep to retain all backups")
@@ -251,28 +279,49 @@ func readRecipients(at *[]string) shape {
 //	s3: {endpoint: "https://s3.example.com", region: eu-1, credentials_file: /etc/supervisord/s3}
 //	age_identity_file: /etc/supervisord/age.key
 func readBackupSettings(b *state.BackupSettings) shape {
-	return rules{closed: true, known: map[string]shape{
-		"s3":                readS3Settings(b),
-		"age_identity_file": into(&b.Identity, readKeyFile),
-		"stall_timeout": func(r *report, p place, v *value) {
-			b.StallTimeout = readDuration(r, p, v)
-			if !r.isBad(p) && (b.StallTimeout < time.Second || b.StallTimeout > 24*time.Hour) {
-				r.at(p, v, v.written(), "a duration from 1s to 24h")
-			}
+	return rules{closed: true, known: table{
+		"s3": {read: readS3Settings(b)},
+		"age_identity_file": {
+			read: into(&b.Identity, readKeyFile),
+			doc: "private age key on the hosts; " +
+				"required to verify and restore encrypted backups",
+		},
+		"stall_timeout": {
+			doc: "how long a target may make no progress before it is skipped (default 5m); " +
+				"a dump may be silent 6 times as long",
+			read: func(r *report, p place, v *value) {
+				b.StallTimeout = readDuration(r, p, v)
+				if !r.isBad(p) && (b.StallTimeout < time.Second || b.StallTimeout > 24*time.Hour) {
+					r.at(p, v, v.written(), "a duration from 1s to 24h")
+				}
+			},
 		},
 	}}.check
 }
 
 func readS3Settings(b *state.BackupSettings) shape {
 	return func(r *report, p place, v *value) {
-		rules{closed: true, known: map[string]shape{
-			"endpoint":               into(&b.S3Endpoint, readEndpoint),
-			"region":                 into(&b.S3Region, readText),
-			"credentials_file":       into(&b.S3Credentials, readKeyFile),
-			"instance_role_endpoint": into(&b.S3RoleEndpoint, readRoleEndpoint),
-			"addressing": func(r *report, p place, v *value) {
-				oneOf("path", "virtual")(r, p, v)
-				b.S3VirtualHosted = v.text == "virtual"
+		rules{closed: true, known: table{
+			"endpoint": {read: into(&b.S3Endpoint, readEndpoint), doc: "S3 endpoint (default: AWS)"},
+			"region": {
+				read: into(&b.S3Region, readText),
+				doc:  "region of the bucket (default: `AWS_REGION`, `AWS_DEFAULT_REGION` or us-east-1)",
+			},
+			"credentials_file": {
+				read: into(&b.S3Credentials, readKeyFile),
+				doc:  "file on the hosts (mode 600) with the access key, in the format of `~/.aws/credentials`",
+			},
+			"instance_role_endpoint": {
+				read: into(&b.S3RoleEndpoint, readRoleEndpoint),
+				doc: "URL of the EC2 instance metadata service, " +
+					"to use the instance's role instead of an access key (no default)",
+			},
+			"addressing": {
+				doc: "`path` (default) or `virtual`, which puts the bucket in the hostname of `endpoint`",
+				read: func(r *report, p place, v *value) {
+					oneOf("path", "virtual")(r, p, v)
+					b.S3VirtualHosted = v.text == "virtual"
+				},
 			},
 		}}.check(r, p, v)
 		if role := v.get("instance_role_endpoint"); role != nil && v.get("credentials_file") != nil {

@@ -24,31 +24,57 @@ const maxPause = 10 * time.Minute
 //	ready: [mongosh, --eval, "1"]
 //	check: sqlite3 /data/app.db "pragma quick_check" | grep -x ok
 //	restic_image: restic/restic:0.18.0
-func addStorageKeys(keys map[string]shape, s *state.StorageBackup) {
-	maps.Copy(keys, map[string]shape{
-		"volumes": func(r *report, p place, v *value) {
-			each(str)(r, p, v)
-			if v.kind == listKind && len(v.items) == 0 {
-				r.at(p, v, "found an empty list", "at least one volume, or no volumes key")
-			}
+func addStorageKeys(keys table, s *state.StorageBackup) {
+	maps.Copy(keys, table{
+		"volumes": {
+			doc: "for `files`, `restic` and `command`: the volumes, by name or mount target " +
+				"(default: all of the service's data)",
+			read: func(r *report, p place, v *value) {
+				each(str)(r, p, v)
+				if v.kind == listKind && len(v.items) == 0 {
+					r.at(p, v, "found an empty list", "at least one volume, or no volumes key")
+				}
+			},
 		},
-		"consistency": func(r *report, p place, v *value) {
-			oneOf(string(state.ConsistencyLive), string(state.ConsistencyPause))(r, p, v)
-			s.Consistency = state.Consistency(v.text)
+		"consistency": {
+			doc: "for `files`: `live` reads files while they are in use, and `pause` captures them at one moment " +
+				"(default: `pause` if they include a database)",
+			read: func(r *report, p place, v *value) {
+				oneOf(string(state.ConsistencyLive), string(state.ConsistencyPause))(r, p, v)
+				s.Consistency = state.Consistency(v.text)
+			},
 		},
-		"max_pause": func(r *report, p place, v *value) {
-			if s.MaxPause = readDuration(r, p, v); !r.isBad(p) && (s.MaxPause < time.Second || s.MaxPause > maxPause) {
-				r.at(p, v, v.written(), "a duration from 1s to 10m")
-			}
+		"max_pause": {
+			doc: "for `files` and `restic`: the longest that writers are paused before the backup fails (default 30s)",
+			read: func(r *report, p place, v *value) {
+				if s.MaxPause = readDuration(r, p, v); !r.isBad(p) && (s.MaxPause < time.Second || s.MaxPause > maxPause) {
+					r.at(p, v, v.written(), "a duration from 1s to 10m")
+				}
+			},
 		},
-		"dump":    into(&s.Dump, readShell),
-		"restore": into(&s.Restore, readShell),
-		"ready":   into(&s.Ready, readShell),
-		"check":   into(&s.Check, readShell),
-		"restic_image": func(r *report, p place, v *value) {
-			if s.ResticImage = readText(r, p, v); !r.isBad(p) && !imagePattern.MatchString(s.ResticImage) {
-				r.at(p, v, v.written(), "the name of an image such as restic/restic:0.18.0")
-			}
+		"dump": {
+			read: into(&s.Dump, readShell),
+			doc:  "for `command`: writes a dump to its standard output; runs in the service's container",
+		},
+		"restore": {
+			read: into(&s.Restore, readShell),
+			doc:  "for `command`: restores a dump from its standard input; runs in a temporary container with empty volumes",
+		},
+		"ready": {
+			read: into(&s.Ready, readShell),
+			doc:  "for `command`: succeeds once a new server can run `restore` (default: wait until it listens on a TCP port)",
+		},
+		"check": {
+			read: into(&s.Check, readShell),
+			doc:  "for `files`, `restic` and `command`: must succeed on the restored data for a restore test to pass",
+		},
+		"restic_image": {
+			doc: "for `restic`: an image with restic 0.14 or later and a shell (default `restic/restic:0.18.0`)",
+			read: func(r *report, p place, v *value) {
+				if s.ResticImage = readText(r, p, v); !r.isBad(p) && !imagePattern.MatchString(s.ResticImage) {
+					r.at(p, v, v.written(), "the name of an image such as restic/restic:0.18.0")
+				}
+			},
 		},
 	})
 }

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/supervisord/supervisord/internal/state"
 )
 
 // A shape validates one value of the compose file.
@@ -13,7 +11,7 @@ type shape func(r *report, p place, v *value)
 
 // rules specifies the keys that a mapping may have.
 type rules struct {
-	known map[string]shape
+	known table
 	// refused maps docker compose keys that would have no effect here to an
 	// optional hint on what to use instead.
 	refused map[string]string
@@ -45,8 +43,8 @@ func (k rules) check(r *report, p place, v *value) {
 	for _, name := range v.names {
 		at := p.child(name)
 		field := v.fields[name]
-		if check, ok := k.known[name]; ok {
-			check(r, at, field)
+		if key, ok := k.known[name]; ok {
+			key.read(r, at, field)
 			continue
 		}
 		if hint, ok := k.refused[name]; ok {
@@ -225,113 +223,4 @@ func (f forms) check(r *report, p place, v *value) {
 		return
 	}
 	s(r, p, v)
-}
-
-// Key is a supported compose file key, or a docker compose key that is
-// rejected.
-type Key struct {
-	// Path has NAME for a user-chosen name and [] for list items, as in
-	// "services.NAME.x-ingress.static.[].path".
-	Path string
-	// Want describes the expected value. It is empty if the key has subkeys or
-	// only docker compose validates it.
-	Want string
-	// Refused reports whether the key is rejected because it would have no
-	// effect. In that case Want is the alternative, if any.
-	Refused bool
-}
-
-// Keys returns all keys, derived from the validation tables.
-func Keys() []Key {
-	r := &report{keys: &keyList{want: map[string]string{}, refused: map[string]string{}}}
-	probe := &value{kind: probeKind}
-	r.root = probe
-	topRules().describe(r, nil, probe)
-	service := place{"services", "NAME"}
-	serviceRules().describe(r, service, probe)
-	readAutoscale(r, service.child("x-autoscale"), probe)
-	readIngress(r, service.child("x-ingress"), probe, ownFiles{files: &files{seen: map[string]bool{}}})
-	readDatabase(r, service.child("x-database"), probe, "", "")
-	readDeploy(r, service.child("x-deploy"), probe, &state.Service{})
-	readBackup(r, service.child("x-backup"), probe, "")
-	readJobSchedule(r, service.child("x-schedule"), probe)
-	supervisor := place{"x-supervisor"}
-	readSupervisor(r, supervisor, probe)
-	(&builder{report: r, files: &files{seen: map[string]bool{}}}).readTLS(supervisor.child("tls"), probe)
-	readPublicAddress(r, supervisor.child("public_address"), probe)
-	readHostPool(r, supervisor.child("host_pool"), probe)
-	readMaintenance(r, supervisor.child("maintenance"), probe)
-	readPreviews(r, supervisor.child("previews"), probe)
-	readAlerts(r, supervisor.child("alerts"), probe)
-	readNotify(r, supervisor.child("notify"), probe)
-	readStatusPage(r, supervisor.child("status_page"), probe)
-	readExternalBackup(r, supervisor.child("databases", "[]", "backup"), probe, &state.Database{})
-	for i, k := range r.keys.all {
-		if why, refused := r.keys.refused[k.Path]; refused {
-			r.keys.all[i] = Key{Path: k.Path, Want: why, Refused: true}
-		} else if !k.Refused {
-			r.keys.all[i].Want = r.keys.of(k.Path)
-		}
-	}
-	return r.keys.all
-}
-
-// keyList collects the self-descriptions of the shapes.
-type keyList struct {
-	all []Key
-	// want maps each key to the longest description of its expected value.
-	want map[string]string
-	// refused maps known keys that are nevertheless rejected to the reason.
-	refused map[string]string
-}
-
-func (l *keyList) wants(key, want string) {
-	if len(want) > len(l.want[key]) {
-		l.want[key] = want
-	}
-}
-
-func (l *keyList) refuse(p place, why map[string]string) {
-	for name, reason := range why {
-		l.refused[p.child(name).String()] = reason
-	}
-}
-
-// of returns the expected value of a key. For a list or a mapping with
-// user-chosen keys, it describes the elements.
-func (l *keyList) of(key string) string {
-	if want := l.want[key]; want != "" {
-		return want
-	}
-	if want := l.want[key+"[]"]; want != "" {
-		return "a list; each item is " + want
-	}
-	if want := l.want[key+".NAME"]; want != "" {
-		return "a mapping; each value is " + want
-	}
-	return ""
-}
-
-// describe lists the keys of a mapping and their expected values.
-func (k rules) describe(r *report, p place, v *value) {
-	for _, name := range slices.Sorted(maps.Keys(k.known)) {
-		at := p.child(name)
-		r.keys.all = append(r.keys.all, Key{Path: at.String()})
-		k.known[name](r, at, v)
-	}
-	for _, name := range slices.Sorted(maps.Keys(k.refused)) {
-		r.keys.all = append(r.keys.all, Key{Path: p.child(name).String(), Want: k.refused[name], Refused: true})
-	}
-}
-
-// describe records the expected value for all forms and lists the keys of the
-// long form.
-func (f forms) describe(r *report, p place, v *value) {
-	r.keys.wants(p.String(), f.want)
-	if f.mapping != nil {
-		f.mapping(r, p, v)
-	}
-	if f.list != nil {
-		f.list(r, p, v)
-	}
 }

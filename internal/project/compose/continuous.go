@@ -31,12 +31,17 @@ func readContinuous(r *report, p place, v *value) *state.Continuous {
 		}
 	}
 	before := len(r.errs)
-	keys := rules{closed: true, known: map[string]shape{
-		"keep": period(&c.Keep), "base_every": period(&c.BaseEvery),
-		"buffer": func(r *report, p place, v *value) {
-			if c.Buffer = readSize(r, p, v); !r.isBad(p) && c.Buffer < minWALBuffer {
-				r.at(p, v, v.written(), "a size of at least 64M")
-			}
+	keys := rules{closed: true, known: table{
+		"keep":       {read: period(&c.Keep), doc: "how far back the database can be restored (default 7d)"},
+		"base_every": {read: period(&c.BaseEvery), doc: "longest interval between base backups (default 1d)"},
+		"buffer": {
+			doc: "most WAL that may wait on the database's disk, and again on the receiver's " +
+				"(default 10G, and never more than a quarter of the free space)",
+			read: func(r *report, p place, v *value) {
+				if c.Buffer = readSize(r, p, v); !r.isBad(p) && c.Buffer < minWALBuffer {
+					r.at(p, v, v.written(), "a size of at least 64M")
+				}
+			},
 		},
 	}}
 	forms{scalar: into(&enabled, readBool), mapping: keys.check, want: "true, false or a mapping"}.check(r, p, v)

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"regexp"
@@ -31,10 +32,18 @@ func readDatabase(r *report, p place, v *value, service, image string) *state.Da
 		return nil
 	}
 	db := state.Database{Name: service}
-	rules{closed: true, known: map[string]shape{
-		"engine":  into(&db.Engine, readEngine),
-		"port":    into(&db.Port, readPort),
-		"standby": into(&db.Standby, readBool),
+	rules{closed: true, known: table{
+		"engine": {
+			read: into(&db.Engine, readEngine), previews: true,
+			doc: "health check protocol (default: detected from the image; " +
+				"set `x-database: false` if the service is not a database)",
+		},
+		"port": {read: into(&db.Port, readPort), previews: true, doc: "database port (default: the engine's standard port)"},
+		"standby": {
+			read: into(&db.Standby, readBool), previews: true,
+			doc:        "run a PostgreSQL [standby](../failover.md) on another host (default: false)",
+			kubernetes: "the database has no standby; use a database operator",
+		},
 	}}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil
@@ -69,21 +78,31 @@ func readSupervisor(r *report, p place, v *value) (state.Nginx, []state.Database
 	if v == nil {
 		return nginx, nil, settings
 	}
-	rules{closed: true, known: map[string]shape{
-		"nginx":     readNginx(&nginx),
-		"tls":       anything, // checked by readTLS
-		"databases": readDatabases(&databases),
-		"backup":    readBackupSettings(&settings),
-		"alerts":    anything, // checked by readAlerts
-		"notify":    anything, // checked by readNotify
-		"host_pool": anything, // checked by readHostPool
+	rules{closed: true, known: table{
+		"nginx": {read: readNginx(&nginx), kubernetes: byController},
+		"tls": {
+			read:       anything, // checked by readTLS
+			kubernetes: "configure the CA, account and DNS provider in the cert-manager ClusterIssuer",
+		},
+		"databases": {read: readDatabases(&databases), kubernetes: "external databases are no longer monitored or backed up"},
+		"backup":    {read: readBackupSettings(&settings), kubernetes: "configure it in your backup tool"},
+		"alerts": {
+			read:       anything, // checked by readAlerts
+			doc:        "when alerts are raised, by kind of problem; see below",
+			kubernetes: "write Prometheus alerting rules",
+		},
+		"notify":    {read: anything, kubernetes: "configure receivers in Alertmanager"}, // checked by readNotify
+		"host_pool": {read: anything, kubernetes: "use Cluster Autoscaler or Karpenter"}, // checked by readHostPool
 		// checked by readStatusPage
-		"status_page": anything,
+		"status_page": {read: anything},
 		// checked by readPublicAddress
-		"public_address": anything,
+		"public_address": {read: anything, kubernetes: "use a LoadBalancer service or ExternalDNS"},
 		// checked by readMaintenance
-		"maintenance": anything,
-		"previews":    anything, // checked by readPreviews
+		"maintenance": {read: anything, kubernetes: "use kured or the provider's node upgrades"},
+		"previews": {
+			read: anything, previews: true, // checked by readPreviews
+			kubernetes: "use a namespace for each preview",
+		},
 	}}.check(r, p, v)
 	return nginx, databases, settings
 }
@@ -124,11 +143,14 @@ func isListen(s string) bool {
 func readDatabases(at *[]state.Database) shape {
 	return each(func(r *report, p place, v *value) {
 		var db state.Database
-		rules{closed: true, known: map[string]shape{
-			"name":    into(&db.Name, readDatabaseName),
-			"engine":  into(&db.Engine, readEngine),
-			"address": into(&db.Address, readAddress),
-			"backup":  anything, // checked by readExternalBackup
+		rules{closed: true, known: table{
+			"name": {
+				read: into(&db.Name, readDatabaseName),
+				doc:  "name of the external database; must differ from all service names",
+			},
+			"engine":  {read: into(&db.Engine, readEngine), doc: "database protocol"},
+			"address": {read: into(&db.Address, readAddress), doc: "database address"},
+			"backup":  {read: anything}, // checked by readExternalBackup
 		}}.check(r, p, v)
 		for _, name := range []string{"name", "engine", "address"} {
 			if v.kind == mapKind && v.get(name) == nil {
@@ -178,10 +200,22 @@ func readExternalBackup(r *report, p place, v *value, db *state.Database) {
 	b := &state.Backup{Engine: db.Engine}
 	login := state.Login{}
 	keys := backupKeys(b)
-	keys["user"] = into(&login.User, like(userPattern, "a database user name"))
-	keys["credentials_file"] = into(&login.Credentials, readKeyFile)
-	keys["host"] = into(&login.Host, like(clusterHostPattern, "the name of a cluster host"))
-	keys["verify_image"] = into(&login.Image, like(imagePattern, "the name of an image such as postgres:16"))
+	maps.Copy(keys, table{
+		"database": {read: into(&b.Database, readText), doc: "name of the database"},
+		"user":     {read: into(&login.User, like(userPattern, "a database user name")), doc: "database user for backups"},
+		"credentials_file": {
+			read: into(&login.Credentials, readKeyFile),
+			doc:  "file on the hosts (mode 600) with the password, in the format that the engine's client tools use",
+		},
+		"host": {
+			read: into(&login.Host, like(clusterHostPattern, "the name of a cluster host")),
+			doc:  "host that takes the backups (default: the first available)",
+		},
+		"verify_image": {
+			read: into(&login.Image, like(imagePattern, "the name of an image such as postgres:16")),
+			doc:  "container image for restore tests",
+		},
+	})
 	rules{closed: true, known: keys}.check(r, p, v)
 	if v.kind != mapKind {
 		return

@@ -10,9 +10,17 @@ import (
 // readDomains reads x-ingress.domains.
 func readDomains(r *report, p place, v *value) *lbconfig.Domains {
 	var d lbconfig.Domains
-	rules{closed: true, known: map[string]shape{
-		"path":  into(&d.Path, readText),
-		"check": func(r *report, p place, v *value) { d.SkipCheck = !readBool(r, p, v) },
+	rules{closed: true, known: table{
+		"path": {
+			read: into(&d.Path, readText), previews: true,
+			doc: "path at which the application lists its [customers' domains](../customer-domains.md), " +
+				"one per line; nginx hides it",
+		},
+		"check": {
+			read: func(r *report, p place, v *value) { d.SkipCheck = !readBool(r, p, v) }, previews: true,
+			doc: "order a certificate only once the name leads to the cluster; " +
+				"turn this off if the hosts cannot reach their public address (default: true)",
+		},
 	}}.check(r, p, v)
 	if v.kind == mapKind && v.get("path") == nil {
 		r.path(p.child("path"), "missing", "the path at which the application lists the hostnames")

@@ -9,10 +9,19 @@ import (
 )
 
 func readFastCGI(f *lbconfig.FastCGI) shape {
-	return rules{closed: true, known: map[string]shape{
-		"root":    into(&f.Root, readText),
-		"index":   into(&f.Index, readText),
-		"scripts": into(&f.Scripts, readStrings),
+	return rules{closed: true, known: table{
+		"root": {
+			read: into(&f.Root, readText), previews: true,
+			doc: "document root inside the container (default `/var/www/html`)",
+		},
+		"index": {
+			read: into(&f.Index, readText), previews: true,
+			doc: "front controller, relative to `root` (default `index.php`)",
+		},
+		"scripts": {
+			read: into(&f.Scripts, readStrings), previews: true,
+			doc: "other scripts that clients may run, such as `/cron.php`, `/*.php` or `/wp-admin/` (default: none)",
+		},
 	}}.check
 }
 

@@ -12,12 +12,12 @@ const wantCommand = "a command line or a list of words"
 
 // hook is the shape of an entry of post_start or pre_stop.
 func hook(r *report, p place, v *value) {
-	rules{known: map[string]shape{
-		"command":     forms{scalar: anyText, list: each(anyText), want: wantCommand}.check,
-		"user":        dockerString(checkUser),
-		"privileged":  boolean,
-		"working_dir": target,
-		"environment": environment,
+	rules{known: table{
+		"command":     {read: forms{scalar: anyText, list: each(anyText), want: wantCommand}.check, previews: true},
+		"user":        {read: dockerString(checkUser), previews: true},
+		"privileged":  {read: boolean},
+		"working_dir": {read: target, previews: true},
+		"environment": {read: environment, previews: true},
 	}}.check(r, p, v)
 	if v.kind == mapKind && v.get("command") == nil {
 		r.path(p.child("command"), "missing", wantCommand)

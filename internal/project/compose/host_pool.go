@@ -29,15 +29,31 @@ func readHostPool(r *report, p place, v *value) *state.HostPool {
 		pool.Billing = time.Hour
 	}
 	count := func(r *report, p place, v *value) int { return int(readInt(r, p, v, 0, maxMachines)) }
-	rules{closed: true, known: map[string]shape{
-		"min":          into(&pool.Min, count),
-		"max":          into(&pool.Max, count),
-		"labels":       poolLabels(&pool.Labels, hostLabelRule),
-		"join_within":  durationBetween(&pool.JoinWithin, time.Minute, time.Hour, "1m to 1h"),
-		"remove_after": durationBetween(&pool.RemoveAfter, 30*time.Second, 24*time.Hour, "30s to 24h"),
-		"billing":      durationBetween(&pool.Billing, 0, 24*time.Hour, "0s to 24h"),
-		"exec":         readCommand(&pool.Exec),
-		"hetzner":      into(&pool.Hetzner, readHetzner),
+	rules{closed: true, known: table{
+		"min": {read: into(&pool.Min, count), doc: "minimum number of machines (default: 0)"},
+		"max": {
+			read: into(&pool.Max, count),
+			doc:  "maximum number of machines, not counting the permanent hosts; 0 empties the pool (required)",
+		},
+		"labels": {
+			read: poolLabels(&pool.Labels, hostLabelRule),
+			doc:  "labels of the pool's hosts, for placement constraints",
+		},
+		"join_within": {
+			read: durationBetween(&pool.JoinWithin, time.Minute, time.Hour, "1m to 1h"),
+			doc:  "timeout for a new machine to join, after which it is deleted (default: 10m)",
+		},
+		"remove_after": {
+			read: durationBetween(&pool.RemoveAfter, 30*time.Second, 24*time.Hour, "30s to 24h"),
+			doc:  "time for which the load must fit on the other hosts before a host is removed (default: 10m)",
+		},
+		"billing": {
+			read: durationBetween(&pool.Billing, 0, 24*time.Hour, "0s to 24h"),
+			doc: "period that the provider bills in full; " +
+				"a host stays until its period is almost over (default: 1h with hetzner, otherwise 0s)",
+		},
+		"exec":    {read: readCommand(&pool.Exec), doc: "program that creates, deletes and lists machines, instead of hetzner"},
+		"hetzner": {read: into(&pool.Hetzner, readHetzner)},
 	}}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil
@@ -121,16 +137,31 @@ func durationBetween(at *time.Duration, least, most time.Duration, span string) 
 
 func readHetzner(r *report, p place, v *value) *state.Hetzner {
 	h := &state.Hetzner{Image: "debian-13"}
-	rules{closed: true, known: map[string]shape{
-		"token_file":   into(&h.TokenFile, readKeyFile),
-		"endpoint":     into(&h.Endpoint, readProviderURL),
-		"server_types": resourceNames(&h.ServerTypes, readCatalogName),
-		"locations":    resourceNames(&h.Locations, readCatalogName),
-		"image":        into(&h.Image, readCatalogName),
-		"network":      into(&h.Network, readResourceName),
-		"firewalls":    resourceNames(&h.Firewalls, readResourceName),
-		"ssh_keys":     resourceNames(&h.SSHKeys, readResourceName),
-		"labels":       poolLabels(&h.Labels, serverLabelRule),
+	rules{closed: true, known: table{
+		"token_file": {
+			read: into(&h.TokenFile, readKeyFile),
+			doc:  "file with a Hetzner Cloud API token that can read and write (required)",
+		},
+		"endpoint": {read: into(&h.Endpoint, readProviderURL), doc: "URL of the API (default: Hetzner's)"},
+		"server_types": {
+			read: resourceNames(&h.ServerTypes, readCatalogName),
+			doc:  "server types in order of preference; each is tried in every location (required)",
+		},
+		"locations": {read: resourceNames(&h.Locations, readCatalogName), doc: "locations in order of preference (required)"},
+		"image": {
+			read: into(&h.Image, readCatalogName),
+			doc:  "Debian or Ubuntu image, or the ID of a snapshot (default: debian-13)",
+		},
+		"network": {read: into(&h.Network, readResourceName), doc: "private network of the permanent hosts (required)"},
+		"firewalls": {
+			read: resourceNames(&h.Firewalls, readResourceName),
+			doc:  "firewalls for the servers' public interfaces (default: one that blocks all inbound traffic)",
+		},
+		"ssh_keys": {
+			read: resourceNames(&h.SSHKeys, readResourceName),
+			doc:  "SSH keys for root; without one, Hetzner sets a root password",
+		},
+		"labels": {read: poolLabels(&h.Labels, serverLabelRule), doc: "labels of the servers at Hetzner"},
 	}}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil

@@ -52,10 +52,13 @@ func (o ownFiles) text(at *lbconfig.Text) shape {
 func (o ownFiles) pages(at *map[int]lbconfig.Text) shape {
 	return func(r *report, p place, v *value) {
 		all := map[int]*lbconfig.Text{}
-		known := map[string]shape{}
+		known := table{}
+		causes := map[int]string{
+			502: "an instance is unreachable or drops the connection", 503: "the site has no ready instance", 504: "an instance times out",
+		}
 		for _, status := range lbconfig.PageStatuses() {
 			all[status] = &lbconfig.Text{}
-			known[strconv.Itoa(status)] = o.text(all[status])
+			known[strconv.Itoa(status)] = row{read: o.text(all[status]), previews: true, doc: "error page for when " + causes[status]}
 		}
 		rules{closed: true, known: known}.check(r, p, v)
 		*at = map[int]lbconfig.Text{}
@@ -74,14 +77,25 @@ func (o ownFiles) directories(at *[]lbconfig.Files) shape {
 		}
 		var f lbconfig.Files
 		var subpath string
-		rules{closed: true, known: map[string]shape{
-			"path":     into(&f.Path, readText),
-			"dir":      into(&f.Dir, o.directory),
-			"max_age":  into(&f.MaxAge, readDuration),
-			"fallback": into(&f.Fallback, readText),
-
-			"image_dir": into(&f.ImageDir, readImageDir),
-			"subpath":   into(&subpath, readSubpath),
+		rules{closed: true, known: table{
+			"path": {read: into(&f.Path, readText), previews: true, doc: "paths that nginx serves from a directory; `/` for all"},
+			"dir": {
+				read: into(&f.Dir, o.directory),
+				doc:  "directory, or a volume defined in this file; if a service writes to it, all hosts serve the files of that service's host",
+			},
+			"max_age": {
+				read: into(&f.MaxAge, readDuration), previews: true,
+				doc: "how long browsers may cache files other than HTML (default: they always revalidate)",
+			},
+			"fallback": {
+				read: into(&f.Fallback, readText), previews: true,
+				doc: "file in the directory to serve when the requested file does not exist, such as `index.html` (default: 404)",
+			},
+			"image_dir": {
+				read: into(&f.ImageDir, readImageDir), previews: true,
+				doc: "directory in the service's image, in place of `dir`; the files of earlier releases are served for a day",
+			},
+			"subpath": {read: into(&subpath, readSubpath), doc: "directory inside `dir` to serve, for a part of a volume"},
 		}}.check(r, p, v)
 		if f.Dir != "" {
 			f.Dir = path.Join(f.Dir, subpath)

@@ -101,13 +101,20 @@ func (b jobs) of(p place, s state.Service, config types.ServiceConfig) *state.Jo
 //	timeout: 30m
 func readJobSchedule(r *report, p place, v *value) *state.Job {
 	job := &state.Job{Attempts: 1}
-	inside := rules{closed: true, known: map[string]shape{
-		"cron": func(r *report, p place, field *value) {
-			str(r, p, field)
-			job.Schedule = readSchedule(r, p, field, zoneOf(v))
+	inside := rules{closed: true, known: table{
+		"cron": {
+			previews: true,
+			doc:      "when the service runs; `x-schedule: \"0 4 * * *\"` is the same as `cron` alone",
+			read: func(r *report, p place, field *value) {
+				str(r, p, field)
+				job.Schedule = readSchedule(r, p, field, zoneOf(v))
+			},
 		},
-		"timezone": into(&job.Timezone, readTimezone),
-		"timeout":  into(&job.Timeout, readDuration),
+		"timezone": {read: into(&job.Timezone, readTimezone), previews: true, doc: "time zone of the schedule (default UTC)"},
+		"timeout": {
+			read: into(&job.Timeout, readDuration), previews: true,
+			doc: "how long a run may take before it is stopped and counted as failed (default: no limit)",
+		},
 	}}
 	forms{scalar: func(r *report, p place, v *value) {
 		str(r, p, v)

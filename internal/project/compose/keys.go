@@ -11,17 +11,17 @@ import (
 // topRules returns the rules for the top-level keys.
 func topRules() rules {
 	return rules{
-		known: map[string]shape{
-			"name":         str,
-			"version":      anything,
-			"services":     services,
-			"networks":     every(network),
-			"volumes":      every(volume),
-			"secrets":      every(secret),
-			"configs":      every(config),
-			"include":      each(forms{scalar: file, mapping: includeRules().check, want: "a path"}.check),
-			contextKey:     anything, // checked by warnIgnoredContext
-			"x-supervisor": anything, // checked by readSupervisor
+		known: table{
+			"name":         {read: str, previews: true},
+			"version":      {read: anything, previews: true},
+			"services":     {read: services, previews: true},
+			"networks":     {read: every(network), previews: true},
+			"volumes":      {read: every(volume), previews: true},
+			"secrets":      {read: every(secret), previews: true},
+			"configs":      {read: every(config), previews: true},
+			"include":      {read: each(forms{scalar: file, mapping: includeRules().check, want: "a path"}.check), previews: true},
+			contextKey:     {read: anything, previews: true}, // checked by warnIgnoredContext
+			"x-supervisor": {read: anything, previews: true}, // checked by readSupervisor
 		},
 		refused: map[string]string{
 			"models": "AI models are not managed: run the model as a service and pass its address in environment",
@@ -32,7 +32,11 @@ func topRules() rules {
 
 func includeRules() rules {
 	paths := forms{scalar: file, list: each(file), want: "a path or a list of paths"}.check
-	return rules{known: map[string]shape{"path": paths, "env_file": paths, "project_directory": file}}
+	return rules{known: table{
+		"path":              {read: paths, previews: true},
+		"env_file":          {read: paths, previews: true},
+		"project_directory": {read: file, previews: true},
+	}}
 }
 
 // servicePattern is compose's pattern, minus names that Docker rejects or that
@@ -63,67 +67,70 @@ func serviceRules() rules {
 	return rules{known: known, refused: refusedServiceKeys()}
 }
 
-func serviceKeys() map[string]shape {
+func serviceKeys() table {
 	words := forms{scalar: anyText, list: each(anyText), null: true, want: wantCommand}
-	return map[string]shape{
-		"image":             str,
-		"build":             anything, // see checkImage
-		"container_name":    str,
-		"profiles":          each(str),
-		"command":           words.check,
-		"entrypoint":        words.check,
-		"environment":       environment,
-		"env_file":          envFiles,
-		"ports":             each(port),
-		"expose":            each(expose),
-		"volumes":           each(mount),
-		"networks":          serviceNetworks,
-		"network_mode":      networkMode,
-		"healthcheck":       healthcheckRules().check,
-		"user":              dockerString(checkUser),
-		"working_dir":       target,
-		"read_only":         boolean,
-		"tmpfs":             forms{scalar: tmpfs, list: each(tmpfs), want: "a path or a list of paths"}.check,
-		"cap_add":           each(dockerString(checkCapability())),
-		"cap_drop":          each(dockerString(checkCapability())),
-		"security_opt":      each(dockerString(checkSecurityOption())),
-		"ulimits":           every(ulimit),
-		"post_start":        each(hook),
-		"pre_stop":          each(hook),
-		"stop_signal":       signal,
-		"stop_grace_period": duration,
-		"restart":           restart,
-		"labels":            labels,
-		"logging":           logging,
-		"extra_hosts":       extraHosts,
-		"init":              boolean,
-		"pids_limit":        integer(-1, maxPids),
-		"depends_on":        dependsOn,
-		"links":             each(str),
-		"secrets":           each(reference),
-		"configs":           each(reference),
-		"scale":             integer(0, maxInstances),
-		"deploy":            nullable(deployRules().check),
-		"extends":           extends,
-		"x-autoscale":       anything, // checked by readAutoscale
-		"x-ingress":         anything, // checked by readIngress
-		"x-database":        anything, // checked by readDatabase
-		"x-deploy":          anything, // checked by readDeploy
-		"x-backup":          anything, // checked by readBackup
-		"x-schedule":        anything, // checked by readJobSchedule
+	return table{
+		"image":             {read: str, previews: true},
+		"build":             {read: anything, previews: true}, // see checkImage
+		"container_name":    {read: str, previews: true},
+		"profiles":          {read: each(str), previews: true},
+		"command":           {read: words.check, previews: true},
+		"entrypoint":        {read: words.check, previews: true},
+		"environment":       {read: environment, previews: true},
+		"env_file":          {read: envFiles, previews: true},
+		"ports":             {read: each(port)},
+		"expose":            {read: each(expose), previews: true},
+		"volumes":           {read: each(mount), previews: true},
+		"networks":          {read: serviceNetworks, previews: true},
+		"network_mode":      {read: networkMode, previews: true},
+		"healthcheck":       {read: healthcheckRules().check, previews: true},
+		"user":              {read: dockerString(checkUser), previews: true},
+		"working_dir":       {read: target, previews: true},
+		"read_only":         {read: boolean, previews: true},
+		"tmpfs":             {read: forms{scalar: tmpfs, list: each(tmpfs), want: "a path or a list of paths"}.check, previews: true},
+		"cap_add":           {read: each(dockerString(checkCapability()))},
+		"cap_drop":          {read: each(dockerString(checkCapability())), previews: true},
+		"security_opt":      {read: each(dockerString(checkSecurityOption())), previews: true},
+		"ulimits":           {read: every(ulimit), previews: true},
+		"post_start":        {read: each(hook), previews: true},
+		"pre_stop":          {read: each(hook), previews: true},
+		"stop_signal":       {read: signal, previews: true},
+		"stop_grace_period": {read: duration, previews: true},
+		"restart":           {read: restart, previews: true},
+		"labels":            {read: labels, previews: true},
+		"logging":           {read: logging, previews: true},
+		"extra_hosts":       {read: extraHosts, previews: true},
+		"init":              {read: boolean, previews: true},
+		"pids_limit":        {read: integer(-1, maxPids), previews: true},
+		"depends_on":        {read: dependsOn, previews: true},
+		"links":             {read: each(str), previews: true},
+		"secrets":           {read: each(reference), previews: true},
+		"configs":           {read: each(reference), previews: true},
+		"scale":             {read: integer(0, maxInstances), previews: true},
+		"deploy":            {read: nullable(deployRules().check), previews: true},
+		"extends":           {read: extends, previews: true},
+		"x-autoscale":       {read: anything, previews: true}, // checked by readAutoscale
+		"x-ingress":         {read: anything, previews: true}, // checked by readIngress
+		"x-database":        {read: anything, previews: true}, // checked by readDatabase
+		"x-deploy":          {read: anything, previews: true}, // checked by readDeploy
+		"x-backup": {
+			read:       anything, // checked by readBackup
+			kubernetes: "the database is no longer backed up; use a database operator or a CronJob",
+		},
+		"x-schedule": {read: anything, previews: true}, // checked by readJobSchedule
 	}
 }
 
 func healthcheckRules() rules {
 	return rules{
-		known: map[string]shape{
-			"test":           healthTest,
-			"interval":       checkDuration,
-			"timeout":        checkDuration,
-			"retries":        integer(1, 1000),
-			"start_period":   checkDuration,
-			"disable":        boolean,
-			"start_interval": noEffect("interval applies from the start"),
+		known: table{
+			"test":           {read: healthTest, previews: true},
+			"interval":       {read: checkDuration, previews: true},
+			"timeout":        {read: checkDuration, previews: true},
+			"retries":        {read: integer(1, 1000), previews: true},
+			"start_period":   {read: checkDuration, previews: true},
+			"disable":        {read: boolean, previews: true},
+			"start_interval": {read: noEffect("interval applies from the start"), previews: true},
 		},
 	}
 }
@@ -135,28 +142,40 @@ const minMemory = 6 << 20
 const maxPids = 4 << 20
 
 func deployRules() rules {
-	limits := rules{known: map[string]shape{
-		"cpus": cores, "memory": size(minMemory), "pids": integer(-1, maxPids),
+	limits := rules{known: table{
+		"cpus":   {read: cores, previews: true},
+		"memory": {read: size(minMemory), previews: true},
+		"pids":   {read: integer(-1, maxPids), previews: true},
 	}}
 	reservations := rules{
-		known: map[string]shape{"cpus": cores, "memory": size(minMemory), "devices": each(deviceRequest)},
+		known: table{
+			"cpus":    {read: cores, previews: true},
+			"memory":  {read: size(minMemory), previews: true},
+			"devices": {read: each(deviceRequest)},
+		},
 		refused: map[string]string{
 			"generic_resources": "only Docker Swarm supports them: select hosts with placement.constraints",
 			"pids":              "process IDs cannot be reserved: use limits.pids",
 		},
 	}
 	return rules{
-		known: map[string]shape{
-			"replicas":      integer(0, maxInstances),
-			"placement":     placementRules().check,
-			"update_config": updateRules().check,
-			"resources":     rules{known: map[string]shape{"limits": limits.check, "reservations": reservations.check}}.check,
-			"mode":          deployMode,
-			"labels":        labels,
+		known: table{
+			"replicas":      {read: integer(0, maxInstances), previews: true},
+			"placement":     {read: placementRules().check, previews: true},
+			"update_config": {read: updateRules().check, previews: true},
+			"resources": {
+				previews: true,
+				read: rules{known: table{
+					"limits":       {read: limits.check, previews: true},
+					"reservations": {read: reservations.check, previews: true},
+				}}.check,
+			},
+			"mode":   {read: deployMode, previews: true},
+			"labels": {read: labels, previews: true},
 			// The mode selects what the service's name resolves to.
-			"endpoint_mode":   endpointMode,
-			"rollback_config": noEffect("rollbacks follow update_config"),
-			"restart_policy":  restartPolicyRules().check,
+			"endpoint_mode":   {read: endpointMode, previews: true},
+			"rollback_config": {read: noEffect("rollbacks follow update_config"), previews: true},
+			"restart_policy":  {read: restartPolicyRules().check, previews: true},
 		},
 	}
 }
@@ -167,12 +186,17 @@ func network(r *report, p place, v *value) {
 		return
 	}
 	rules{
-		known: map[string]shape{
-			"name": str, "external": external, "internal": boolean, "driver": str,
-			"driver_opts": nullable(every(scalarText)), "labels": labels,
-			"ipam": nullable(ipamRules().check), "enable_ipv6": boolean,
-			"attachable":  boolean, // see warnAttachable
-			"enable_ipv4": noEffectUnless("true", boolean, "networks always have IPv4 addresses"),
+		known: table{
+			"name":        {read: str},
+			"external":    {read: external},
+			"internal":    {read: boolean, previews: true},
+			"driver":      {read: str, previews: true},
+			"driver_opts": {read: nullable(every(scalarText))},
+			"labels":      {read: labels, previews: true},
+			"ipam":        {read: nullable(ipamRules().check)},
+			"enable_ipv6": {read: boolean},
+			"attachable":  {read: boolean, previews: true}, // see warnAttachable
+			"enable_ipv4": {read: noEffectUnless("true", boolean, "networks always have IPv4 addresses"), previews: true},
 		},
 	}.check(r, p, v)
 	warnExternalSettings(r, p, v)
@@ -180,12 +204,16 @@ func network(r *report, p place, v *value) {
 }
 
 func ipamRules() rules {
-	pool := rules{known: map[string]shape{
-		"subnet": dockerString(checkSubnet), "ip_range": dockerString(checkSubnet), "gateway": dockerString(checkIP), "aux_addresses": every(dockerString(checkIP)),
+	pool := rules{known: table{
+		"subnet":        {read: dockerString(checkSubnet)},
+		"ip_range":      {read: dockerString(checkSubnet)},
+		"gateway":       {read: dockerString(checkIP)},
+		"aux_addresses": {read: every(dockerString(checkIP))},
 	}}
-	return rules{known: map[string]shape{
-		"driver": str, "config": each(pool.check),
-		"options": noEffect("driver options are not passed to the engine"),
+	return rules{known: table{
+		"driver":  {read: str},
+		"config":  {read: each(pool.check)},
+		"options": {read: noEffect("driver options are not passed to the engine")},
 	}}
 }
 
@@ -194,9 +222,13 @@ func volume(r *report, p place, v *value) {
 	if v.kind == nullKind {
 		return
 	}
-	rules{known: map[string]shape{
-		"name": str, "external": external, "driver": str, "driver_opts": nullable(every(scalarText)), "labels": labels,
-		"x-shared": sharing,
+	rules{known: table{
+		"name":        {read: str},
+		"external":    {read: external},
+		"driver":      {read: str, previews: true},
+		"driver_opts": {read: nullable(every(scalarText))},
+		"labels":      {read: labels, previews: true},
+		"x-shared":    {read: sharing, previews: true},
 	}}.check(r, p, v)
 	warnExternalSettings(r, p, v)
 }
@@ -217,7 +249,7 @@ func warnExternalSettings(r *report, p place, v *value) {
 // external accepts true, false, or compose's legacy form with the Docker
 // resource name.
 func external(r *report, p place, v *value) {
-	forms{scalar: boolean, mapping: rules{known: map[string]shape{"name": str}}.check, want: "true or false"}.check(r, p, v)
+	forms{scalar: boolean, mapping: rules{known: table{"name": {read: str}}}.check, want: "true or false"}.check(r, p, v)
 }
 
 // secret and config validate files provided to containers. The content comes
@@ -228,12 +260,18 @@ func config(r *report, p place, v *value) { fileObject(r, p, v, "file", "environ
 func fileObject(r *report, p place, v *value, sources ...string) {
 	topName(r, p, v)
 	const swarm, want = "only Docker Swarm ", "file: the path of a file, or environment: the name of a variable in .env"
-	known := map[string]shape{"file": file, "environment": str, "name": str, "labels": labels, "x-local": boolean}
+	known := table{
+		"file":        {read: file, previews: true},
+		"environment": {read: str, previews: true},
+		"name":        {read: str},
+		"labels":      {read: labels, previews: true},
+		"x-local":     {read: boolean},
+	}
 	if slices.Contains(sources, "content") {
-		known["content"] = scalarText
+		known["content"] = row{read: scalarText, previews: true}
 	}
 	const external = swarm + "stores secrets and configs"
-	known["external"], known["driver_opts"] = anything, anything
+	known["external"], known["driver_opts"] = row{read: anything}, row{read: anything}
 	rules{known: known, refused: map[string]string{
 		"driver": swarm + "has secret drivers", "template_driver": swarm + "renders templates",
 	}}.check(r, p, v)
@@ -268,7 +306,10 @@ func extends(r *report, p place, v *value) {
 	forms{
 		scalar: str,
 		mapping: rules{
-			known: map[string]shape{"service": str, "file": file},
+			known: table{
+				"service": {read: str, previews: true},
+				"file":    {read: file, previews: true},
+			},
 		}.check,
 		want: "the name of a service",
 	}.check(r, p, v)
@@ -282,9 +323,12 @@ func ulimit(r *report, p place, v *value) {
 	}
 	n := integer(-1, math.MaxInt64)
 	forms{
-		scalar:  n,
-		mapping: rules{known: map[string]shape{"soft": n, "hard": n}}.check,
-		want:    "a number, or soft and hard",
+		scalar: n,
+		mapping: rules{known: table{
+			"soft": {read: n, previews: true},
+			"hard": {read: n, previews: true},
+		}}.check,
+		want: "a number, or soft and hard",
 	}.check(r, p, v)
 	if v.kind != mapKind || r.isBad(p) {
 		return

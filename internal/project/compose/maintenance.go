@@ -18,10 +18,14 @@ func readMaintenance(r *report, p place, v *value) *state.MaintenanceSettings {
 		return nil
 	}
 	m := &state.MaintenanceSettings{}
-	rules{closed: true, known: map[string]shape{
-		"schedule": str,
-		"timezone": into(&m.Timezone, readTimezone),
-		"exec":     readCommand(&m.Exec),
+	rules{closed: true, known: table{
+		"schedule": {
+			read: str,
+			doc: "when the hosts are updated and rebooted, one at a time " +
+				"(default: only with hosts maintain)",
+		},
+		"timezone": {read: into(&m.Timezone, readTimezone), doc: "time zone of the schedule (default: UTC)"},
+		"exec":     {read: readCommand(&m.Exec), doc: "command that updates a host, run as root before its reboot"},
 	}}.check(r, p, v)
 	switch schedule := v.get("schedule"); {
 	case v.kind != mapKind:

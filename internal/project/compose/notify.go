@@ -62,20 +62,26 @@ func readAlertRule(r *report, p place, v *value, known problems.Rule) state.Aler
 				r.at(p, v, v.written(), want)
 			}
 		},
-		mapping: rules{closed: true, known: map[string]shape{
-			"for": func(r *report, p place, v *value) {
-				d := readDuration(r, p, v)
-				a.For = &d
+		mapping: rules{closed: true, known: table{
+			"for": {
+				doc: "how long the problem must last",
+				read: func(r *report, p place, v *value) {
+					d := readDuration(r, p, v)
+					a.For = &d
+				},
 			},
-			"above": func(r *report, p place, v *value) {
-				switch known.Unit {
-				case problems.Ratio:
-					a.Above = readPercent(r, p, v)
-				case problems.Seconds:
-					a.Above = readDuration(r, p, v).Seconds()
-				default:
-					r.key(p, v, "this kind of problem has no threshold", "only the for key")
-				}
+			"above": {
+				doc: "threshold, as a percentage or a duration",
+				read: func(r *report, p place, v *value) {
+					switch known.Unit {
+					case problems.Ratio:
+						a.Above = readPercent(r, p, v)
+					case problems.Seconds:
+						a.Above = readDuration(r, p, v).Seconds()
+					default:
+						r.key(p, v, "this kind of problem has no threshold", "only the for key")
+					}
+				},
 			},
 		}}.check,
 		want: want,
@@ -96,35 +102,46 @@ func readNotify(r *report, p place, v *value) state.Notify {
 	if v == nil {
 		return n
 	}
-	rules{closed: true, known: map[string]shape{
-		"heartbeat": func(r *report, p place, v *value) {
-			n.HeartbeatEvery = time.Minute
-			rules{closed: true, known: map[string]shape{
-				"url_file": into(&n.HeartbeatFile, readKeyFile),
-				"every":    into(&n.HeartbeatEvery, readDuration),
-			}}.check(r, p, v)
-			if v.kind != mapKind {
-				return
-			}
-			if n.HeartbeatFile == "" {
-				r.path(p.child("url_file"), "missing", "the path of a file on the hosts that contains the URL (mode 600)")
-			}
-			if n.HeartbeatEvery < 10*time.Second {
-				r.path(p.child("every"), "too frequent", "at least 10s")
-			}
+	rules{closed: true, known: table{
+		"heartbeat": {
+			read: func(r *report, p place, v *value) {
+				n.HeartbeatEvery = time.Minute
+				rules{closed: true, known: table{
+					"url_file": {
+						read: into(&n.HeartbeatFile, readKeyFile),
+						doc: "file on the hosts (mode 600) with a URL that is called " +
+							"while the cluster is working, so that an external monitor can alert you when the calls stop",
+					},
+					"every": {read: into(&n.HeartbeatEvery, readDuration), doc: "heartbeat interval (default 1m)"},
+				}}.check(r, p, v)
+				if v.kind != mapKind {
+					return
+				}
+				if n.HeartbeatFile == "" {
+					r.path(p.child("url_file"), "missing", "the path of a file on the hosts that contains the URL (mode 600)")
+				}
+				if n.HeartbeatEvery < 10*time.Second {
+					r.path(p.child("every"), "too frequent", "at least 10s")
+				}
+			},
 		},
-		"ui_url": into(&n.UIURL, readUIURL),
-		"receivers": func(r *report, p place, v *value) {
-			every(func(r *report, p place, v *value) {
-				if n.Receivers == nil {
-					n.Receivers = map[string]state.Receiver{}
-				}
-				name := p[len(p)-1]
-				if v.kind != probeKind && (!servicePattern.MatchString(name) || name == "heartbeat") {
-					r.key(p, v, "name "+quote(name), "at most 63 letters, digits, hyphens, underscores and dots, and not heartbeat")
-				}
-				n.Receivers[name] = readReceiver(r, p, v)
-			})(r, p, v)
+		"ui_url": {
+			read: into(&n.UIURL, readUIURL),
+			doc:  "URL of the web UI, for links in notifications (default: the leader's API address)",
+		},
+		"receivers": {
+			read: func(r *report, p place, v *value) {
+				every(func(r *report, p place, v *value) {
+					if n.Receivers == nil {
+						n.Receivers = map[string]state.Receiver{}
+					}
+					name := p[len(p)-1]
+					if v.kind != probeKind && (!servicePattern.MatchString(name) || name == "heartbeat") {
+						r.key(p, v, "name "+quote(name), "at most 63 letters, digits, hyphens, underscores and dots, and not heartbeat")
+					}
+					n.Receivers[name] = readReceiver(r, p, v)
+				})(r, p, v)
+			},
 		},
 	}}.check(r, p, v)
 	return n
@@ -148,22 +165,41 @@ func receiverNeeds() map[state.ReceiverType][][]string {
 func readReceiver(r *report, p place, v *value) state.Receiver {
 	var n state.Receiver
 	types := []string{"alertmanager", "webhook", "slack", "discord", "ntfy", "email", "pagerduty"}
-	rules{closed: true, known: map[string]shape{
-		"type":        into(&n.Type, word[state.ReceiverType](types...)),
-		"url":         into(&n.URL, readReceiverURL),
-		"url_file":    into(&n.URLFile, readKeyFile),
-		"token_file":  into(&n.TokenFile, readKeyFile),
-		"secret_file": into(&n.SecretFile, readKeyFile),
-		"server":      into(&n.Server, readAddress),
-		"security":    into(&n.Security, word[string]("starttls", "tls", "none")),
-		"user":        into(&n.User, readText),
-		"from":        into(&n.From, readEmail),
-		"to":          each(func(r *report, p place, v *value) { n.To = append(n.To, readEmail(r, p, v)) }),
-		"events": each(func(r *report, p place, v *value) {
-			n.Events = append(n.Events, word[state.Topic]("problems", "deploys", "scaling", "backups")(r, p, v))
-		}),
-		"severity":    into(&n.Severity, word[state.Severity]("info", "warning", "error")),
-		"quiet_hours": readQuietHours(&n.Quiet),
+	rules{closed: true, known: table{
+		"type": {read: into(&n.Type, word[state.ReceiverType](types...)), doc: "receiver type. Required"},
+		"url":  {read: into(&n.URL, readReceiverURL), doc: "URL to send notifications to"},
+		"url_file": {
+			read: into(&n.URLFile, readKeyFile),
+			doc:  "file on the hosts (mode 600) with the URL, if the URL is a secret",
+		},
+		"token_file": {read: into(&n.TokenFile, readKeyFile), doc: "file on the hosts (mode 600) with a bearer token"},
+		"secret_file": {
+			read: into(&n.SecretFile, readKeyFile),
+			doc: "file on the hosts (mode 600) with the webhook signing key, " +
+				"PagerDuty integration key or mail server password",
+		},
+		"server": {read: into(&n.Server, readAddress), doc: "mail server"},
+		"security": {
+			read: into(&n.Security, word[string]("starttls", "tls", "none")),
+			doc:  "encryption for the mail server connection (default starttls)",
+		},
+		"user": {read: into(&n.User, readText), doc: "mail server username (default: none)"},
+		"from": {read: into(&n.From, readEmail), doc: "sender address"},
+		"to": {
+			read: each(func(r *report, p place, v *value) { n.To = append(n.To, readEmail(r, p, v)) }),
+			doc:  "recipient addresses",
+		},
+		"events": {
+			doc: "notifications to send (default: problems and deploys)",
+			read: each(func(r *report, p place, v *value) {
+				n.Events = append(n.Events, word[state.Topic]("problems", "deploys", "scaling", "backups")(r, p, v))
+			}),
+		},
+		"severity": {
+			read: into(&n.Severity, word[state.Severity]("info", "warning", "error")),
+			doc:  "minimum severity to send (default info)",
+		},
+		"quiet_hours": {read: readQuietHours(&n.Quiet)},
 	}}.check(r, p, v)
 	if v.kind != mapKind || r.isBad(p.child("type")) {
 		return n
@@ -239,8 +275,14 @@ func readPlainURL(r *report, p place, v *value, want string) string {
 func readQuietHours(at **state.QuietHours) shape {
 	return func(r *report, p place, v *value) {
 		q := &state.QuietHours{}
-		rules{closed: true, known: map[string]shape{
-			"from": into(&q.From, readClock), "to": into(&q.To, readClock), "timezone": into(&q.Timezone, readTimezone),
+		rules{closed: true, known: table{
+			"from": {
+				read: into(&q.From, readClock),
+				doc: "start of quiet hours, " +
+					"during which only errors are sent immediately and the rest is sent afterward",
+			},
+			"to":       {read: into(&q.To, readClock), doc: "end of quiet hours"},
+			"timezone": {read: into(&q.Timezone, readTimezone), doc: "time zone of quiet hours (default UTC)"},
 		}}.check(r, p, v)
 		for _, name := range []string{"from", "to"} {
 			if v.kind == mapKind && v.get(name) == nil {
@@ -275,14 +317,20 @@ func readStatusPage(r *report, p place, v *value) *state.StatusPage {
 		return nil
 	}
 	page := &state.StatusPage{}
-	rules{closed: true, known: map[string]shape{
-		"title": into(&page.Title, readText),
-		"host":  into(&page.Host, readText),
-		"path":  into(&page.Path, readText),
-		"tls":   into(&page.TLS, readMode),
-		"services": every(func(r *report, p place, v *value) {
-			page.Services = append(page.Services, state.PublicService{Service: p[len(p)-1], Name: readText(r, p, v)})
-		}),
+	rules{closed: true, known: table{
+		"title": {read: into(&page.Title, readText), doc: "title of the page (default Status)"},
+		"host":  {read: into(&page.Host, readText), doc: "hostname of the status page. Required"},
+		"path": {
+			read: into(&page.Path, readText),
+			doc:  "path of the page if the hostname belongs to a service (default: the page uses the entire hostname)",
+		},
+		"tls": {read: into(&page.TLS, readMode), doc: "TLS for a dedicated hostname, as in `x-ingress.tls` (default: none)"},
+		"services": {
+			doc: "services to show, each with its public name, such as `backend: API`. Required",
+			read: every(func(r *report, p place, v *value) {
+				page.Services = append(page.Services, state.PublicService{Service: p[len(p)-1], Name: readText(r, p, v)})
+			}),
+		},
 	}}.check(r, p, v)
 	if v.kind != mapKind {
 		return nil

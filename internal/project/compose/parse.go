@@ -35,6 +35,9 @@ type Project struct {
 	// Substitutions lists the values that use variables.
 	Substitutions []Substitution
 	Unset         Unset
+
+	// root is the file with its overrides, includes and extended services resolved.
+	root *value
 }
 
 // Options holds the inputs for parsing a file, other than its text.
@@ -215,6 +218,7 @@ func (p *parser) project() (*Project, error) {
 	return &Project{
 		Spec: p.spec, Builds: p.builds, Files: p.files.list(), Warnings: p.sortedWarnings(),
 		Inputs: p.files.inputs(p.text, p.options.Options), Substitutions: p.substitutions, Unset: p.usage.unsetVariables(),
+		root: p.root,
 	}, nil
 }
 

@@ -10,10 +10,10 @@ import (
 
 // placementRules returns the rules for deploy.placement.
 func placementRules() rules {
-	return rules{known: map[string]shape{
-		"constraints":           each(func(r *report, p place, v *value) { readConstraint(r, p, v) }),
-		"preferences":           each(rules{known: map[string]shape{"spread": spread}}.check),
-		"max_replicas_per_node": integer(1, maxInstances),
+	return rules{known: table{
+		"constraints":           {read: each(func(r *report, p place, v *value) { readConstraint(r, p, v) }), previews: true},
+		"preferences":           {read: each(rules{known: table{"spread": {read: spread, previews: true}}}.check), previews: true},
+		"max_replicas_per_node": {read: integer(1, maxInstances), previews: true},
 	}}
 }
 

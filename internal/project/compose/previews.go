@@ -31,13 +31,31 @@ func readPreviews(r *report, p place, v *value) *state.Previews {
 		return nil
 	}
 	d := &state.Previews{Expire: defaultExpire}
-	rules{closed: true, known: map[string]shape{
-		"names":  into(&d.Names, readPreviewNames),
-		"domain": into(&d.Domain, readPreviewDomain),
-		"expire": into(&d.Expire, readDuration),
-		"idle":   into(&d.Idle, readPreviewIdle),
-		"share":  into(&d.Share, readOptionalStrings),
-		"allow":  into(&d.Allow, readOptionalStrings),
+	rules{closed: true, known: table{
+		"names": {
+			read: into(&d.Names, readPreviewNames), previews: true,
+			doc: "names of the side projects that are previews of this project",
+		},
+		"domain": {
+			read: into(&d.Domain, readPreviewDomain), previews: true,
+			doc: "domain that has the hostnames of all previews",
+		},
+		"expire": {
+			read: into(&d.Expire, readDuration), previews: true,
+			doc: "lifetime of a preview after its last deploy (default: 3d)",
+		},
+		"idle": {
+			read: into(&d.Idle, readPreviewIdle), previews: true,
+			doc: "time without requests after which a preview sleeps (default: never)",
+		},
+		"share": {
+			read: into(&d.Share, readOptionalStrings), previews: true,
+			doc: "variables and files of this project whose values a preview may have too",
+		},
+		"allow": {
+			read: into(&d.Allow, readOptionalStrings), previews: true,
+			doc: "keys and host paths that a preview may use in addition to the allowlist",
+		},
 	}}.check(r, p, v)
 	if v.kind != mapKind {
 		return d

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,15 +24,24 @@ func readPublicAddress(r *report, p place, v *value) *state.PublicAddress {
 		return nil
 	}
 	a := &state.PublicAddress{}
-	known := dnsMethods(&a.Exec, &a.DNSProvider)
-	known["hosts"] = into(&a.Hosts, readStrings)
-	known["ttl"] = into(&a.TTL, readDuration)
-	known["names"] = each(func(r *report, p place, v *value) {
-		if strings.HasPrefix(v.text, "*.") {
-			r.at(p, v, v.written()+" is a wildcard", "a plain name, with a wildcard CNAME record that points to it")
-			return
-		}
-		a.Names = append(a.Names, readZone(r, p, v))
+	known := dnsMethods(&a.Exec, &a.DNSProvider, dnsDocs{
+		exec:    "program that moves a floating IP to a host, instead of DNS records",
+		server:  "DNS server that accepts dynamic updates and zone transfers",
+		keyFile: "file with the TSIG key",
+	})
+	maps.Copy(known, table{
+		"hosts": {read: into(&a.Hosts, readStrings), doc: "hosts that may get the address (default: all)"},
+		"ttl":   {read: into(&a.TTL, readDuration), doc: "TTL of new records (default: 1m)"},
+		"names": {
+			doc: "domains whose A and AAAA records list the healthy hosts",
+			read: each(func(r *report, p place, v *value) {
+				if strings.HasPrefix(v.text, "*.") {
+					r.at(p, v, v.written()+" is a wildcard", "a plain name, with a wildcard CNAME record that points to it")
+					return
+				}
+				a.Names = append(a.Names, readZone(r, p, v))
+			}),
+		},
 	})
 	rules{closed: true, known: known}.check(r, p, v)
 	if v.kind != mapKind || !hasOneDNSMethod(r, p, v) {
@@ -77,35 +87,48 @@ func checkRecords(r *report, p place, v *value, a *state.PublicAddress) {
 	}
 }
 
-// dnsMethods returns the shapes of the keys that select a program or a DNS provider.
-func dnsMethods(exec *[]string, provider *state.DNSProvider) map[string]shape {
-	return map[string]shape{
-		"exec":    readCommand(exec),
-		"rfc2136": readRFC2136(&provider.RFC2136),
-		"cloudflare": func(r *report, p place, v *value) {
-			c := &state.Cloudflare{}
-			rules{closed: true, known: map[string]shape{
-				"zone":       into(&c.Zone, readZone),
-				"token_file": into(&c.TokenFile, readKeyFile),
-			}}.check(r, p, v)
-			for _, name := range []string{"zone", "token_file"} {
-				if v.kind == mapKind && v.get(name) == nil {
-					r.path(p.child(name), "missing", "zone and token_file")
+// dnsDocs holds the descriptions that differ between the uses of dnsMethods.
+type dnsDocs struct{ exec, server, keyFile string }
+
+// dnsMethods returns the rows of the keys that select a program or a DNS provider.
+func dnsMethods(exec *[]string, provider *state.DNSProvider, docs dnsDocs) table {
+	return table{
+		"exec":    {read: readCommand(exec), doc: docs.exec},
+		"rfc2136": {read: readRFC2136(&provider.RFC2136, docs)},
+		"cloudflare": {
+			read: func(r *report, p place, v *value) {
+				c := &state.Cloudflare{}
+				rules{closed: true, known: table{
+					"zone": {read: into(&c.Zone, readZone), doc: "DNS zone at Cloudflare"},
+					"token_file": {
+						read: into(&c.TokenFile, readKeyFile),
+						doc:  "file with a Cloudflare API token that can read the zone and edit its records",
+					},
+				}}.check(r, p, v)
+				for _, name := range []string{"zone", "token_file"} {
+					if v.kind == mapKind && v.get(name) == nil {
+						r.path(p.child(name), "missing", "zone and token_file")
+					}
 				}
-			}
-			provider.Cloudflare = c
+				provider.Cloudflare = c
+			},
 		},
-		"route53": func(r *report, p place, v *value) {
-			z := &state.Route53{}
-			rules{closed: true, known: map[string]shape{
-				"zone":             into(&z.Zone, readZone),
-				"hosted_zone_id":   into(&z.HostedZoneID, readText),
-				"credentials_file": into(&z.CredentialsFile, readKeyFile),
-			}}.check(r, p, v)
-			if v.kind == mapKind && v.get("zone") == nil {
-				r.path(p.child("zone"), "missing", "a name such as example.com")
-			}
-			provider.Route53 = z
+		"route53": {
+			read: func(r *report, p place, v *value) {
+				z := &state.Route53{}
+				rules{closed: true, known: table{
+					"zone":           {read: into(&z.Zone, readZone), doc: "DNS zone at Amazon Route 53"},
+					"hosted_zone_id": {read: into(&z.HostedZoneID, readText), doc: "ID of the hosted zone, if several have its name"},
+					"credentials_file": {
+						read: into(&z.CredentialsFile, readKeyFile),
+						doc:  "file with AWS credentials (default: the environment or the instance role)",
+					},
+				}}.check(r, p, v)
+				if v.kind == mapKind && v.get("zone") == nil {
+					r.path(p.child("zone"), "missing", "a name such as example.com")
+				}
+				provider.Route53 = z
+			},
 		},
 	}
 }
@@ -113,7 +136,7 @@ func dnsMethods(exec *[]string, provider *state.DNSProvider) map[string]shape {
 // hasOneDNSMethod checks that the mapping v has exactly one of the keys of dnsMethods.
 func hasOneDNSMethod(r *report, p place, v *value) bool {
 	found := 0
-	for name := range dnsMethods(new([]string), &state.DNSProvider{}) {
+	for name := range dnsMethods(new([]string), &state.DNSProvider{}, dnsDocs{}) {
 		if v.get(name) != nil {
 			found++
 		}

@@ -3,15 +3,18 @@ package compose
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/compose-spec/compose-go/v2/schema"
+	"github.com/google/go-cmp/cmp"
 )
 
-// deniedKeys lists the supported keys that a project token may not use, including their subkeys.
+// deniedKeys lists keys that a project token must never get, including their subkeys. Other keys are denied
+// too unless their rows allow them.
 func deniedKeys() (all []string) {
 	for parent, keys := range map[string]string{
 		"x-supervisor":  "alerts backup databases host_pool maintenance nginx notify public_address status_page tls",
@@ -48,19 +51,29 @@ func treeWith(key string) *value {
 	return v
 }
 
-func TestEveryKeyIsClassifiedForProjectTokens(t *testing.T) {
+// The golden file shows in a diff every key that a change opens.
+func TestKeysAllowedForProjectTokens(t *testing.T) {
 	denied, a := deniedKeys(), newAllowlist(nil)
+	var allowed []string
 	for _, k := range Keys() {
-		key := strings.ReplaceAll(k.Path, "[]", "") + "."
-		want := k.Refused || slices.ContainsFunc(denied, func(d string) bool { return strings.HasPrefix(key, d+".") })
 		a.report = &report{side: Side{Restricted: true}}
-		if a.check("", nil, treeWith(k.Path)); (len(a.errs) > 0) != want {
-			t.Errorf("%s must be in exactly one of restrictedKeys and deniedKeys", k.Path)
+		if a.check("", nil, treeWith(k.Path)); len(a.errs) > 0 {
+			continue
 		}
-		// A key under an allowed key without a row would pass as free-form.
-		if at := strings.LastIndex(key[:len(key)-1], "."); !want && len(a.allowed[key[:max(at, 0)]]) == 0 {
-			t.Errorf("the parent of %s has no row in restrictedKeys", k.Path)
+		allowed = append(allowed, k.Path+"\n")
+		dangerous := slices.ContainsFunc(denied, func(d string) bool { return strings.HasPrefix(k.Pattern()+".", d+".") })
+		if k.Refused || !k.Previews || dangerous {
+			t.Errorf("%s must not be allowed", k.Path)
 		}
+	}
+	const golden = "testdata/previews.golden"
+	got := strings.Join(slices.Compact(slices.Sorted(slices.Values(allowed))), "")
+	if *update {
+		write(t, golden, got)
+	}
+	want, err := os.ReadFile(golden)
+	if diff := cmp.Diff(string(want), got); err != nil || diff != "" {
+		t.Errorf("if the change is safe, run make generate: %v (-want +got):\n%s", err, diff)
 	}
 }
 

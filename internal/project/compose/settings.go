@@ -12,55 +12,58 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// settingKeys returns the shapes of the less common container settings. Docker
+// settingKeys returns the rows of the less common container settings. Docker
 // compose's loader checks whatever these shapes do not.
-func settingKeys() map[string]shape {
+func settingKeys() table {
 	const chosen = "the engine chooses the address"
 	count := integer(0, math.MaxInt64)
 	addresses := forms{scalar: dockerString(checkIP), list: each(dockerString(checkIP)), want: "an IP address or a list of them"}.check
-	return map[string]shape{
-		"annotations":         labels,
-		"cgroup":              oneOf("host", "private"),
-		"cgroup_parent":       str,
-		"cpu_period":          count,
-		"cpu_quota":           integer(-1, math.MaxInt64),
-		"cpu_shares":          shares,
-		"cpus":                cores,
-		"cpuset":              dockerString(checkCPUSet),
-		"device_cgroup_rules": each(dockerString(checkDeviceRule())),
-		"devices":             each(device),
-		"dns":                 addresses,
-		"dns_opt":             each(str),
-		"dns_search":          forms{scalar: anyText, list: each(anyText), want: "a string or a list of strings"}.check,
-		"domainname":          dockerString(checkHostname()),
-		"gpus":                gpus,
-		"group_add":           each(scalarText),
-		"hostname":            dockerString(checkHostname()),
-		"ipc":                 ipc,
-		"mem_limit":           size(minMemory),
-		"mem_reservation":     size(minMemory),
-		"mem_swappiness":      integer(0, 100),
-		"memswap_limit":       swap,
-		"oom_kill_disable":    boolean,
-		"oom_score_adj":       integer(-1000, 1000),
-		"pid":                 namespace,
-		"platform":            dockerString(checkPlatform()),
-		"privileged":          boolean,
-		"pull_policy":         pullPolicy,
-		"runtime":             str,
-		"shm_size":            size(0),
-		"stdin_open":          boolean,
-		"storage_opt":         every(scalarText),
-		"sysctls":             labels,
-		"tty":                 boolean,
-		"userns_mode":         str,
-		"uts":                 namespace,
-		"volumes_from":        each(volumesFrom),
+	return table{
+		"annotations":         {read: labels},
+		"cgroup":              {read: oneOf("host", "private")},
+		"cgroup_parent":       {read: str},
+		"cpu_period":          {read: count, previews: true},
+		"cpu_quota":           {read: integer(-1, math.MaxInt64), previews: true},
+		"cpu_shares":          {read: shares},
+		"cpus":                {read: cores, previews: true},
+		"cpuset":              {read: dockerString(checkCPUSet)},
+		"device_cgroup_rules": {read: each(dockerString(checkDeviceRule()))},
+		"devices":             {read: each(device)},
+		"dns":                 {read: addresses},
+		"dns_opt":             {read: each(str), previews: true},
+		"dns_search": {
+			read: forms{scalar: anyText, list: each(anyText), want: "a string or a list of strings"}.check, previews: true,
+		},
+		"domainname":       {read: dockerString(checkHostname()), previews: true},
+		"gpus":             {read: gpus},
+		"group_add":        {read: each(scalarText), previews: true},
+		"hostname":         {read: dockerString(checkHostname()), previews: true},
+		"ipc":              {read: ipc},
+		"mem_limit":        {read: size(minMemory), previews: true},
+		"mem_reservation":  {read: size(minMemory), previews: true},
+		"mem_swappiness":   {read: integer(0, 100)},
+		"memswap_limit":    {read: swap, previews: true},
+		"oom_kill_disable": {read: boolean},
+		"oom_score_adj":    {read: integer(-1000, 1000)},
+		"pid":              {read: namespace},
+		"platform":         {read: dockerString(checkPlatform()), previews: true},
+		"privileged":       {read: boolean},
+		"pull_policy":      {read: pullPolicy, previews: true},
+		"runtime":          {read: str},
+		"shm_size":         {read: size(0), previews: true},
+		"stdin_open":       {read: boolean, previews: true},
+		"storage_opt":      {read: every(scalarText)},
+		"sysctls":          {read: labels},
+		"tty":              {read: boolean, previews: true},
+		"userns_mode":      {read: str},
+		"uts":              {read: namespace},
+		"volumes_from":     {read: each(volumesFrom), previews: true},
 		// These keys describe what happens anyway or apply only to other
 		// commands.
-		"attach": boolean, "develop": nullable(every(anything)),
-		"mac_address":        noEffect(chosen),
-		"pull_refresh_after": noEffect("images already on a host are not pulled again"),
+		"attach":             {read: boolean, previews: true},
+		"develop":            {read: nullable(every(anything)), previews: true},
+		"mac_address":        {read: noEffect(chosen)},
+		"pull_refresh_after": {read: noEffect("images already on a host are not pulled again"), previews: true},
 	}
 }
 
@@ -152,7 +155,10 @@ func ipc(r *report, p place, v *value) {
 
 // logging validates the options of known log drivers.
 func logging(r *report, p place, v *value) {
-	rules{known: map[string]shape{"driver": str, "options": nullable(every(scalarText))}}.check(r, p, v)
+	rules{known: table{
+		"driver":  {read: str, previews: true},
+		"options": {read: nullable(every(scalarText)), previews: true},
+	}}.check(r, p, v)
 	if v.kind != mapKind || r.isBad(p) {
 		return
 	}
@@ -183,9 +189,13 @@ func device(r *report, p place, v *value) {
 		return checkDevice()(host)
 	}
 	forms{
-		scalar:  dockerString(path),
-		mapping: rules{known: map[string]shape{"source": dockerString(path), "target": str, "permissions": str}}.check,
-		want:    "a device such as /dev/net/tun",
+		scalar: dockerString(path),
+		mapping: rules{known: table{
+			"source":      {read: dockerString(path)},
+			"target":      {read: str},
+			"permissions": {read: str},
+		}}.check,
+		want: "a device such as /dev/net/tun",
 	}.check(r, p, v)
 	if v.kind == mapKind && (v.get("source") == nil || v.get("target") == nil) {
 		r.path(p, "source or target is missing", "both")
@@ -202,8 +212,12 @@ func deviceRequest(r *report, p place, v *value) {
 			readInt(r, p, v, -1, maxInstances)
 		}
 	}
-	rules{known: map[string]shape{
-		"capabilities": each(str), "driver": str, "count": count, "device_ids": each(str), "options": labels,
+	rules{known: table{
+		"capabilities": {read: each(str)},
+		"driver":       {read: str},
+		"count":        {read: count},
+		"device_ids":   {read: each(str)},
+		"options":      {read: labels},
 	}}.check(r, p, v)
 }
 

@@ -45,7 +45,11 @@ func envFiles(r *report, p place, v *value) {
 	one := forms{
 		scalar: file,
 		mapping: rules{
-			known: map[string]shape{"path": file, "required": boolean, "format": oneOf("raw")},
+			known: table{
+				"path":     {read: file, previews: true},
+				"required": {read: boolean, previews: true},
+				"format":   {read: oneOf("raw"), previews: true},
+			},
 		}.check,
 		want: "a path",
 	}.check
@@ -72,11 +76,15 @@ func port(r *report, p place, v *value) {
 			}
 		},
 		mapping: rules{
-			known: map[string]shape{
-				"target": integer(1, 65535), "published": published, "host_ip": address,
-				"protocol": oneOf("tcp", "udp", "sctp"),
+			known: table{
+				"target":    {read: integer(1, 65535)},
+				"published": {read: published},
+				"host_ip":   {read: address},
+				"protocol":  {read: oneOf("tcp", "udp", "sctp")},
 				// These keys have no effect outside Docker Swarm.
-				"mode": oneOf("host", "ingress"), "name": scalarText, "app_protocol": scalarText,
+				"mode":         {read: oneOf("host", "ingress")},
+				"name":         {read: scalarText},
+				"app_protocol": {read: scalarText},
 			},
 		}.check,
 		want: "a port",
@@ -126,24 +134,39 @@ func mount(r *report, p place, v *value) {
 	forms{
 		scalar: shortMount,
 		mapping: rules{
-			known: map[string]shape{
-				"x-shared": sharing,
-				"x-local":  boolean,
-				"type":     mountType, "source": str, "target": target, "read_only": boolean,
+			known: table{
+				"x-shared":  {read: sharing, previews: true},
+				"x-local":   {read: boolean},
+				"type":      {read: mountType, previews: true},
+				"source":    {read: str, previews: true},
+				"target":    {read: target, previews: true},
+				"read_only": {read: boolean, previews: true},
 				// Only Docker Desktop uses this.
-				"consistency": scalarText,
-				"bind": nullable(rules{known: map[string]shape{
-					"propagation":      oneOf("private", "rprivate", "shared", "rshared", "slave", "rslave"),
-					"create_host_path": boolean, "selinux": oneOf("z", "Z"),
-					"recursive": noEffect("submounts of the directory are always mounted too"),
-				}}.check),
-				"volume": nullable(rules{known: map[string]shape{
-					"nocopy": boolean, "subpath": str,
-					"labels": noEffect("use labels of the volume in volumes"),
-				}}.check),
-				"tmpfs": nullable(rules{known: map[string]shape{
-					"size": forms{scalar: tmpfsSize, want: "a size"}.check, "mode": tmpfsMode,
-				}}.check),
+				"consistency": {read: scalarText, previews: true},
+				"bind": {
+					previews: true,
+					read: nullable(rules{known: table{
+						"propagation":      {read: oneOf("private", "rprivate", "shared", "rshared", "slave", "rslave")},
+						"create_host_path": {read: boolean, previews: true},
+						"selinux":          {read: oneOf("z", "Z"), previews: true},
+						"recursive":        {read: noEffect("submounts of the directory are always mounted too")},
+					}}.check),
+				},
+				"volume": {
+					previews: true,
+					read: nullable(rules{known: table{
+						"nocopy":  {read: boolean, previews: true},
+						"subpath": {read: str},
+						"labels":  {read: noEffect("use labels of the volume in volumes")},
+					}}.check),
+				},
+				"tmpfs": {
+					previews: true,
+					read: nullable(rules{known: table{
+						"size": {read: forms{scalar: tmpfsSize, want: "a size"}.check, previews: true},
+						"mode": {read: tmpfsMode, previews: true},
+					}}.check),
+				},
 			},
 		}.check,
 		want: "a mount such as data:/var/lib/data",
@@ -266,17 +289,21 @@ func signal(r *report, p place, v *value) {
 func serviceNetworks(r *report, p place, v *value) {
 	one := forms{
 		mapping: rules{
-			known: map[string]shape{
-				"aliases": each(str), "ipv4_address": dockerString(checkIPv4), "ipv6_address": dockerString(checkIPv6),
-				"priority": noEffectUnless("0", anything, "networks are joined in the order of their names, internal networks last"),
-
-				"gw_priority":            noEffectUnless("0", anything, "the engine chooses the default gateway"),
-				"use_service_name_alias": noEffectUnless("true", boolean, "the service's name resolves on all of its networks"),
-
-				"driver_opts":    noEffect("use driver_opts of the network in networks"),
-				"interface_name": noEffect("the engine names the interfaces"),
-				"link_local_ips": noEffect("the engine chooses the addresses"),
-				"mac_address":    noEffect("the engine chooses the address"),
+			known: table{
+				"aliases":      {read: each(str), previews: true},
+				"ipv4_address": {read: dockerString(checkIPv4)},
+				"ipv6_address": {read: dockerString(checkIPv6)},
+				"priority": {
+					read: noEffectUnless("0", anything, "networks are joined in the order of their names, internal networks last"), previews: true,
+				},
+				"gw_priority": {read: noEffectUnless("0", anything, "the engine chooses the default gateway"), previews: true},
+				"use_service_name_alias": {
+					read: noEffectUnless("true", boolean, "the service's name resolves on all of its networks"), previews: true,
+				},
+				"driver_opts":    {read: noEffect("use driver_opts of the network in networks")},
+				"interface_name": {read: noEffect("the engine names the interfaces")},
+				"link_local_ips": {read: noEffect("the engine chooses the addresses")},
+				"mac_address":    {read: noEffect("the engine chooses the address")},
 			},
 		}.check,
 		null: true, want: "aliases",
@@ -333,8 +360,10 @@ func extraHosts(r *report, p place, v *value) {
 
 func dependsOn(r *report, p place, v *value) {
 	one := rules{
-		known: map[string]shape{
-			"condition": condition, "required": boolean, "restart": boolean,
+		known: table{
+			"condition": {read: condition, previews: true},
+			"required":  {read: boolean, previews: true},
+			"restart":   {read: boolean, previews: true},
 		},
 	}.check
 	forms{list: each(str), mapping: every(one), want: "a list of services"}.check(r, p, v)
@@ -349,7 +378,13 @@ func reference(r *report, p place, v *value) {
 	forms{
 		scalar: str,
 		mapping: rules{
-			known: map[string]shape{"source": str, "target": str, "uid": owner, "gid": owner, "mode": permissions},
+			known: table{
+				"source": {read: str, previews: true},
+				"target": {read: str, previews: true},
+				"uid":    {read: owner, previews: true},
+				"gid":    {read: owner, previews: true},
+				"mode":   {read: permissions, previews: true},
+			},
 		}.check,
 		want: "a name",
 	}.check(r, p, v)
@@ -395,10 +430,10 @@ func deployMode(r *report, p place, v *value) {
 }
 
 func restartPolicyRules() rules {
-	return rules{known: map[string]shape{
-		"condition":    anything, // see restartOf
-		"delay":        noEffect("consecutive failures are retried after 1s, 2s, 4s and so on, up to 1m"),
-		"window":       noEffect("only Docker Swarm uses it"),
-		"max_attempts": integer(0, math.MaxInt32),
+	return rules{known: table{
+		"condition":    {read: anything, previews: true}, // see restartOf
+		"delay":        {read: noEffect("consecutive failures are retried after 1s, 2s, 4s and so on, up to 1m"), previews: true},
+		"window":       {read: noEffect("only Docker Swarm uses it"), previews: true},
+		"max_attempts": {read: integer(0, math.MaxInt32), previews: true},
 	}}
 }

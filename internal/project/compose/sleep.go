@@ -101,9 +101,17 @@ func (b *builder) callersOfOwners(spec state.Spec) map[string]string {
 func readIdleIgnore(in *lbconfig.Ingress) shape {
 	return func(r *report, p place, v *value) {
 		in.IdleIgnore = &lbconfig.IdleIgnore{}
-		rules{closed: true, known: map[string]shape{
-			"paths":       into(&in.IdleIgnore.Paths, readStrings),
-			"user_agents": into(&in.IdleIgnore.UserAgents, readStrings),
+		rules{closed: true, known: table{
+			"paths": {
+				read: into(&in.IdleIgnore.Paths, readStrings), previews: true,
+				doc: "paths whose `GET` and `HEAD` requests neither wake a sleeping site nor keep it awake; " +
+					"a final `*` matches any rest",
+			},
+			"user_agents": {
+				read: into(&in.IdleIgnore.UserAgents, readStrings), previews: true,
+				doc: "parts of `User-Agent`, in any case, " +
+					"whose `GET` and `HEAD` requests neither wake a sleeping site nor keep it awake",
+			},
 		}}.check(r, p, v)
 	}
 }

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"crypto/x509"
+	"maps"
 	"net"
 	"net/mail"
 	"net/url"
@@ -37,15 +38,21 @@ func (b *builder) readTLS(p place, v *value) *state.TLS {
 		return nil
 	}
 	t := &state.TLS{CA: letsEncrypt, Staging: letsEncryptStaging}
-	rules{closed: true, known: map[string]shape{
-		"email":          into(&t.Email, readEmail),
-		"ca":             readCA(t),
-		"ca_root":        b.readRoots(&t.Roots),
-		"staging":        into(&t.Staging, readDirectory),
-		"orders_per_day": func(r *report, p place, v *value) { t.OrdersPerDay = int(readInt(r, p, v, 1, 10_000)) },
-		"dns":            b.readDNS(&t.DNS),
-		"profile":        into(&t.Profile, readText),
-		"eab":            readEAB(t),
+	rules{closed: true, known: table{
+		"email":   {read: into(&t.Email, readEmail), doc: "contact address for the CA. Required for `tls: auto`"},
+		"ca":      {read: readCA(t), doc: "the certificate authority (default letsencrypt)"},
+		"ca_root": {read: b.readRoots(&t.Roots), doc: "root certificates that verify the connection to the CA"},
+		"staging": {read: into(&t.Staging, readDirectory), doc: "ACME directory for `supervisord certs rehearse`"},
+		"orders_per_day": {
+			read: func(r *report, p place, v *value) { t.OrdersPerDay = int(readInt(r, p, v, 1, 10_000)) },
+			doc:  "maximum orders in 24 hours; a fifth is reserved for renewals (default: 50)",
+		},
+		"dns": {read: b.readDNS(&t.DNS)},
+		"profile": {
+			read: into(&t.Profile, readText),
+			doc:  "certificate profile of the CA, such as `shortlived` (default: the CA's default)",
+		},
+		"eab": {read: readEAB(t)},
 	}}.check(b.report, p, v)
 	if v.kind != mapKind {
 		return nil
@@ -62,9 +69,12 @@ func (b *builder) readTLS(p place, v *value) *state.TLS {
 
 func readEAB(t *state.TLS) shape {
 	return func(r *report, p place, v *value) {
-		rules{closed: true, known: map[string]shape{
-			"key_id":   into(&t.EABKeyID, readText),
-			"key_file": into(&t.EABKeyFile, readKeyFile),
+		rules{closed: true, known: table{
+			"key_id": {read: into(&t.EABKeyID, readText), doc: "key ID for external account binding, which some CAs require"},
+			"key_file": {
+				read: into(&t.EABKeyFile, readKeyFile),
+				doc:  "file on the hosts with the HMAC key for external account binding, in base64url",
+			},
 		}}.check(r, p, v)
 		for _, name := range []string{"key_id", "key_file"} {
 			if v.kind == mapKind && v.get(name) == nil {
@@ -142,9 +152,21 @@ func (b *builder) readDNS(at **state.DNS) shape {
 	return func(r *report, p place, v *value) {
 		d := &state.DNS{}
 		var provider state.DNSProvider
-		known := dnsMethods(&d.Exec, &provider)
-		known["wait"] = into(&d.Wait, readDuration)
-		known["wildcards"] = each(readWildcard(&d.Wildcards))
+		known := dnsMethods(&d.Exec, &provider, dnsDocs{
+			exec:    "program that sets DNS records, for wildcards and hosts that the CA cannot reach",
+			server:  "DNS server that accepts dynamic updates",
+			keyFile: "file on the hosts with the TSIG key",
+		})
+		maps.Copy(known, table{
+			"wait": {
+				read: into(&d.Wait, readDuration),
+				doc:  "time to wait for a new record to propagate (default: 1m for Cloudflare and Route 53)",
+			},
+			"wildcards": {
+				read: each(readWildcard(&d.Wildcards)),
+				doc:  "wildcard names to order certificates for, which cover the hostnames of side projects",
+			},
+		})
 		rules{closed: true, known: known}.check(r, p, v)
 		d.RFC2136 = provider.RFC2136
 		d.Cloudflare = provider.Cloudflare
@@ -198,18 +220,21 @@ func readCommand(at *[]string) shape {
 	}
 }
 
-func readRFC2136(at **state.RFC2136) shape {
+func readRFC2136(at **state.RFC2136, docs dnsDocs) shape {
 	return func(r *report, p place, v *value) {
 		u := &state.RFC2136{Algorithm: "hmac-sha256"}
-		rules{closed: true, known: map[string]shape{
-			"server":   into(&u.Server, readServer),
-			"zone":     into(&u.Zone, readZone),
-			"key_name": into(&u.KeyName, readZone),
-			"key_algorithm": into(&u.Algorithm, func(r *report, p place, v *value) string {
-				oneOf("hmac-sha256", "hmac-sha512", "hmac-sha384", "hmac-sha224")(r, p, v)
-				return v.text
-			}),
-			"key_file": into(&u.KeyFile, readKeyFile),
+		rules{closed: true, known: table{
+			"server":   {read: into(&u.Server, readServer), doc: docs.server},
+			"zone":     {read: into(&u.Zone, readZone), doc: "DNS zone of the records"},
+			"key_name": {read: into(&u.KeyName, readZone), doc: "name of the TSIG key"},
+			"key_algorithm": {
+				doc: "TSIG algorithm",
+				read: into(&u.Algorithm, func(r *report, p place, v *value) string {
+					oneOf("hmac-sha256", "hmac-sha512", "hmac-sha384", "hmac-sha224")(r, p, v)
+					return v.text
+				}),
+			},
+			"key_file": {read: into(&u.KeyFile, readKeyFile), doc: docs.keyFile},
 		}}.check(r, p, v)
 		for _, name := range []string{"server", "zone", "key_name", "key_file"} {
 			if v.kind == mapKind && v.get(name) == nil {
@@ -265,10 +290,16 @@ func readHSTS(at **lbconfig.HSTS) shape {
 		h := &lbconfig.HSTS{}
 		forms{
 			scalar: into(&h.MaxAge, readDuration),
-			mapping: rules{closed: true, known: map[string]shape{
-				"max_age":            into(&h.MaxAge, readDuration),
-				"include_subdomains": into(&h.IncludeSubdomains, readBool),
-				"preload":            into(&h.Preload, readBool),
+			mapping: rules{closed: true, known: table{
+				"max_age": {read: into(&h.MaxAge, readDuration), previews: true, doc: "how long browsers use only HTTPS"},
+				"include_subdomains": {
+					read: into(&h.IncludeSubdomains, readBool), previews: true,
+					doc: "apply HSTS to subdomains too",
+				},
+				"preload": {
+					read: into(&h.Preload, readBool), previews: true,
+					doc: "allow the domain on browsers' HSTS preload lists",
+				},
 			}}.check,
 			want: wantDuration + ", or a mapping with max_age",
 		}.check(r, p, v)

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"time"
@@ -12,13 +13,15 @@ import (
 
 // updateRules returns the rules for deploy.update_config.
 func updateRules() rules {
-	return rules{known: map[string]shape{
-		"parallelism":       integer(0, maxInstances),
-		"delay":             duration,
-		"monitor":           duration,
-		"failure_action":    oneOf(string(state.OnFailureRollBack), string(state.OnFailurePause), string(state.OnFailureContinue)),
-		"max_failure_ratio": ratio,
-		"order":             oneOf("start-first", "stop-first"),
+	return rules{known: table{
+		"parallelism": {read: integer(0, maxInstances), previews: true},
+		"delay":       {read: duration, previews: true},
+		"monitor":     {read: duration, previews: true},
+		"failure_action": {
+			read: oneOf(string(state.OnFailureRollBack), string(state.OnFailurePause), string(state.OnFailureContinue)), previews: true,
+		},
+		"max_failure_ratio": {read: ratio, previews: true},
+		"order":             {read: oneOf("start-first", "stop-first"), previews: true},
 	}}
 }
 
@@ -75,22 +78,42 @@ func composeDuration(v *value) time.Duration {
 //	lock_wait: 2s
 //	rehearsal: {max_duration: 5m, max_lock: 1s, max_growth: 1g, may_drop: [notes.title]}
 func readDeploy(r *report, p place, v *value, s *state.Service) {
-	rules{closed: true, known: map[string]shape{
-		"ready_within": into(&s.Update.ReadyWithin, readDuration),
-		"lock_wait":    into(&s.Update.LockWait, readDuration),
-		"rehearsal":    into(&s.Rehearsal, readRehearsal),
+	rules{closed: true, known: table{
+		"ready_within": {
+			read: into(&s.Update.ReadyWithin, readDuration), previews: true,
+			doc: fmt.Sprintf("time a container has to become ready, "+
+				"in addition to its healthcheck.start_period (default %s)", state.DefaultReadyWithin),
+		},
+		"lock_wait": {
+			read: into(&s.Update.LockWait, readDuration), previews: true,
+			doc: "time a job's statement may wait for a PostgreSQL table lock while other sessions wait behind it, " +
+				"before it is canceled (default: no limit)",
+			kubernetes: "set lock_timeout in the migration instead",
+		},
+		"rehearsal": {read: into(&s.Rehearsal, readRehearsal), previews: true},
 	}}.check(r, p, v)
 }
 
 func readRehearsal(r *report, p place, v *value) *state.RehearsalLimits {
 	var l state.RehearsalLimits
-	rules{closed: true, known: map[string]shape{
-		"max_duration": into(&l.MaxDuration, readTimeLimit("0 selects the default of one hour")),
-		"max_lock":     into(&l.MaxLock, readTimeLimit("0 means no limit")),
-		"max_growth":   into(&l.MaxGrowth, readSize),
-		"may_drop": func(r *report, p place, v *value) {
-			l.MayDrop = []string{}
-			each(func(r *report, p place, v *value) { l.MayDrop = append(l.MayDrop, readText(r, p, v)) })(r, p, v)
+	rules{closed: true, known: table{
+		"max_duration": {
+			read: into(&l.MaxDuration, readTimeLimit("0 selects the default of one hour")), previews: true,
+			doc: "time after which the job is stopped and the rehearsal fails (default 1h0m0s)",
+		},
+		"max_lock": {
+			read: into(&l.MaxLock, readTimeLimit("0 means no limit")), previews: true,
+			doc: "longest time for which one transaction may block the reads or writes of a table",
+		},
+		"max_growth": {read: into(&l.MaxGrowth, readSize), previews: true, doc: "size by which the database may grow"},
+		"may_drop": {
+			previews: true,
+			doc: "the only tables and columns that the job may drop, rename, or add as required without a default, " +
+				"as `TABLE` or `TABLE.COLUMN`; `[]` allows none",
+			read: func(r *report, p place, v *value) {
+				l.MayDrop = []string{}
+				each(func(r *report, p place, v *value) { l.MayDrop = append(l.MayDrop, readText(r, p, v)) })(r, p, v)
+			},
 		},
 	}}.check(r, p, v)
 	return &l

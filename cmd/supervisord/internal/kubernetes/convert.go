@@ -88,6 +88,7 @@ func Convert(p *compose.Project, o Options) Export {
 		s.convert()
 	}
 	c.listUnconverted()
+	c.listUnhandled()
 	for _, b := range p.Builds {
 		c.note("services."+b.Service+".build", "Kubernetes does not build images; push the image to a registry")
 	}

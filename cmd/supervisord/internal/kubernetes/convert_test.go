@@ -57,15 +57,20 @@ func options(secrets bool, public ...string) Options {
 func TestShop(t *testing.T) {
 	e := Convert(shop(t), options(false, "TAG", "LOG_LEVEL"))
 	decode(t, e)
-	const golden = "testdata/shop.golden"
+	golden(t, "testdata/shop.golden", e.YAML())
+}
+
+// golden compares got with a file, which it first writes if -update is set.
+func golden(t *testing.T, file, got string) {
+	t.Helper()
 	if *update {
-		if err := os.WriteFile(golden, []byte(e.YAML()), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want, err := os.ReadFile(golden)
-	if diff := cmp.Diff(string(want), e.YAML()); err != nil || diff != "" {
-		t.Errorf("%v (-want +got):\n%s", err, diff)
+	want, err := os.ReadFile(file)
+	if diff := cmp.Diff(string(want), got); err != nil || diff != "" {
+		t.Errorf("%s differs; if that is intended, run make generate: %v (-want +got):\n%s", file, err, diff)
 	}
 }
 

@@ -2,41 +2,13 @@ package kubernetes
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/state"
 )
-
-// meaningless returns the fields of state.Spec that describe no setting of their
-// own, with the reason.
-func meaningless() map[string]string {
-	const (
-		bookkeeping = "identifies a revision"
-		deployed    = "is set only in a deployed spec"
-		external    = "is set only for external databases"
-		claim       = "is covered by the note that the claim starts empty"
-	)
-	return map[string]string{
-		"Revision": bookkeeping, "Hash": bookkeeping, "Source": bookkeeping, "Stays": bookkeeping, "Services.Hash": bookkeeping,
-		"Project":  "corresponds to the namespace, which kubectl selects",
-		"Networks": "is listed as a whole by listUnconverted",
-
-		"Inputs": deployed, "Services.Container.Mounts.Copy": deployed, "Services.Container.Mounts.Edit": deployed,
-
-		"Services.Project": "is set only with --project, which the export rejects",
-
-		"Services.Autoscale.ExplicitCPU": "marks the CPU band as written; the band is converted either way",
-		"Services.ExplicitDrain":         "marks the drain time as written; the time is converted either way",
-
-		"Services.Declared": deployed, "Services.Container.Named": deployed, "Services.Container.Digest": deployed,
-		"Services.Database.Address": external, "Services.Database.Backup": external, "Services.Database.Login": external,
-		"Services.Database.Name": "repeats the service's name", "Services.Database.Engine": "only selects the default port",
-		"Services.HasBuild":      "only keeps the last build at a deploy; the export names the image",
-		"Services.Ingress.Users": "is the content of basic_auth, whose note covers it",
-		"Services.SharedMounts":  claim, "Volumes.External": claim, "Services.Container.Mounts.NoCopy": claim,
-	}
-}
 
 // without returns a copy of v, which is at the given path, in which the field at
 // target is zero.
@@ -78,45 +50,42 @@ func pathOf(parent string, f reflect.StructField) string {
 	return strings.TrimPrefix(parent+"."+f.Name, ".")
 }
 
-// leaves returns the paths of the fields below a type. It does not descend into
-// the fields for which skip returns true.
-func leaves(t reflect.Type, path string, skip func(path string) bool) (all []string) {
+// eachField calls visit with the path of each field below a type. It descends into the fields for which
+// visit returns true.
+func eachField(t reflect.Type, path string, visit func(path string) bool) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:
-		return leaves(t.Elem(), path, skip)
+		eachField(t.Elem(), path, visit)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if below := pathOf(path, f); f.IsExported() && (f.Anonymous || !skip(below)) {
-				all = append(all, leaves(f.Type, below, skip)...)
+			if below := pathOf(path, f); f.IsExported() && (f.Anonymous || visit(below)) {
+				eachField(f.Type, below, visit)
 			}
 		}
-		return all
 	}
-	return []string{path}
 }
 
-// A field counts as converted if clearing it changes the output for
-// testdata/shop.yml.
-func TestEveryFieldIsConvertedOrListed(t *testing.T) {
-	unseen := meaningless()
-	for path, g := range gaps() {
-		unseen[path] = g.key
-	}
+// A field counts as converted if clearing it changes the output for testdata/shop.yml. The golden file
+// shows in a diff every field that is new or no longer converted.
+func TestFieldsThatAreNotConverted(t *testing.T) {
+	unseen := gaps()
 	project := shop(t)
 	spec, want := project.Spec, Convert(project, options(true)).YAML()
-	for _, path := range leaves(reflect.TypeFor[state.Spec](), "", func(path string) bool {
-		_, known := unseen[path]
+	var lost strings.Builder
+	eachField(reflect.TypeFor[state.Spec](), "", func(path string) bool {
+		_, isGap := unseen[path]
 		delete(unseen, path)
-		return known
-	}) {
 		project.Spec = without(reflect.ValueOf(spec), "", path).Interface().(state.Spec)
-		if Convert(project, options(true)).YAML() == want {
-			t.Errorf("%s is lost: convert it and set it in testdata/shop.yml, or add it to gaps in unconverted.go", path)
+		isLost := !isGap && Convert(project, options(true)).YAML() == want
+		if isLost {
+			lost.WriteString(path + "\n")
 		}
-	}
+		return !isGap && !isLost
+	})
 	for path := range unseen {
 		t.Errorf("%s is not a field of the spec", path)
 	}
+	golden(t, "testdata/unconverted.golden", lost.String())
 }
 
 // set makes the field at target non-zero, creating the values that contain it.
@@ -162,6 +131,43 @@ func TestEveryGapIsListedOnlyIfSet(t *testing.T) {
 		set(reflect.ValueOf(&project.Spec).Elem(), "", path)
 		if c.listUnconverted(); len(c.Notes) != 1 || !strings.HasSuffix(c.Notes[0].Key, g.key) {
 			t.Errorf("%s: %v", path, c.Notes)
+		}
+	}
+}
+
+func TestKeysThatAreNotHandledAreListed(t *testing.T) {
+	project := parse(t, `
+x-supervisor: {alerts: {host_cpu: false}}
+services:
+  base: {image: web, profiles: [unused], x-ingress: {hosts: [a.example.com], port: 80, max_body: 1m}}
+  web:
+    extends: base
+    profiles: [used]
+    x-autoscale: {min: 1, max: 2, scale_in: {window: 1m, cooldown: 1m}}
+    x-ingress: {hosts: [a.example.com], port: 80, timeouts: {read: 1s}, health: {path: /, method: HEAD}}
+`, map[string]string{".env": "COMPOSE_PROFILES=used\n"})
+	c := &converter{Project: project}
+	c.listUnhandled()
+	slices.SortFunc(c.Notes, func(a, b Note) int { return strings.Compare(a.Key, b.Key) })
+	want := []Note{
+		{"services.web.x-autoscale.scale_in.window", noEquivalent},
+		{"services.web.x-ingress.health.method", "a probe always uses GET"},
+		{"services.web.x-ingress.max_body", "configure it in your ingress controller"},
+		{"services.web.x-ingress.timeouts", "configure it in your ingress controller"},
+		{"x-supervisor.alerts", "write Prometheus alerting rules"},
+	}
+	if !slices.Equal(c.Notes, want) {
+		t.Errorf("got %v, want %v", c.Notes, want)
+	}
+}
+
+func TestHandledKeysExist(t *testing.T) {
+	keys := compose.Keys()
+	for parent, names := range handledKeys() {
+		for name := range strings.FieldsSeq(names) {
+			if !slices.ContainsFunc(keys, func(k compose.Key) bool { return k.Parent() == parent && k.Name() == name }) {
+				t.Errorf("%s has no key %s", parent, name)
+			}
 		}
 	}
 }

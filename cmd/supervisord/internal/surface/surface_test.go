@@ -84,7 +84,7 @@ func TestEverythingIsListed(t *testing.T) {
 	for name, current := range surfaces() {
 		_, added := compare(t, filepath.Join("testdata", name+".txt"), current(t), false)
 		for _, entry := range added {
-			t.Errorf("%s: %q is not listed; run go test ./cmd/supervisord/internal/surface -append", name, entry)
+			t.Errorf("%s: %q is not listed; run make generate", name, entry)
 		}
 	}
 }
