@@ -213,3 +213,8 @@ func (d *Dir) Remove(_ context.Context, name string) error {
 	}
 	return ignoreNotExist(syncDir(filepath.Dir(at)))
 }
+
+// claim fails if writing n more bytes would use the reserve.
+func (f *file) claim(n int) error {
+	return f.budget.Take(n, func() (diskspace.Usage, error) { return diskspace.MeasureNearest(f.name) })
+}
