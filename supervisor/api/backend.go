@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/decide/capacity"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/decide/problems"
@@ -106,39 +105,3 @@ type NewToken struct {
 	Address string    `json:"address"`
 	Expires time.Time `json:"expires"`
 }
-
-// Types that are also exchanged between hosts.
-type (
-	Raft         = exchange.Raft
-	Machine      = exchange.Machine
-	Database     = exchange.Database
-	HealthReport = exchange.HealthReport
-	Component    = exchange.Component
-	Point        = exchange.Point
-	PointsQuery  = exchange.PointsQuery
-	LogQuery     = exchange.LogQuery
-	TaskProgress = exchange.TaskProgress
-	TaskOrder    = exchange.TaskOrder
-	Deploy       = exchange.Deploy
-	ImagePull    = exchange.ImagePull
-	ImageLayer   = exchange.ImageLayer
-	Rehearsal    = exchange.HostRehearsal
-	Verdict      = plan.Verdict
-	Receiver     = exchange.Receiver
-)
-
-// Health states, from best to worst.
-const (
-	Healthy   = exchange.Healthy
-	Degraded  = exchange.Degraded
-	Unhealthy = exchange.Unhealthy
-)
-
-// Phases of an image layer.
-const (
-	LayerWaiting     = exchange.LayerWaiting
-	LayerDownloading = exchange.LayerDownloading
-	LayerUnpacking   = exchange.LayerUnpacking
-	LayerComplete    = exchange.LayerComplete
-	LayerPresent     = exchange.LayerPresent
-)
