@@ -2,11 +2,13 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -218,4 +220,73 @@ func (m metrics) backups() {
 			m.gauge("backup_partial", "Whether the newest backup is missing from a target.", number(b.Last.Partial), l...)
 		}
 	}
+}
+
+// pruneNow ends the waits of a service's expired backups, and responds with its BackupStatus.
+func (s *server) pruneNow(r *http.Request) (any, error) {
+	var body api.BackupPrune
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	body.Service = callerOf(r).qualify(body.Service)
+	v := s.view(r).unfiltered().forService(body.Service)
+	cmd := state.PruneNow{Service: body.Service, Revision: body.Revision, Absent: body.Missing, By: cmp.Or(body.By, "an operator")}
+	for _, e := range v.ExpiredBackups(body.Service, v.now) {
+		if b, _ := v.FindBackup(e.ID); body.BeforeDeploy && e.Hold == state.HeldByRevision {
+			cmd.GiveUp = max(cmd.GiveUp, b.Before)
+		}
+	}
+	s.Log.InfoContext(r.Context(), "prune requested", "service", cmd.Service, "before_deploy", body.BeforeDeploy, "by", cmd.By)
+	if err := s.proposeIfSupported(r, cmd); err != nil {
+		return nil, err
+	}
+	return s.view(r).unfiltered().backupStatus(body.Service), nil
+}
+
+// removing counts the base backups of an archive whose files are being removed.
+func removing(a state.Archive) (n int) {
+	for _, h := range a.Chains {
+		for _, b := range h.Bases {
+			if b.Expired {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+func (s *server) reconcileBackups(r *http.Request) (any, error) {
+	var body api.BackupAcknowledgment
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	c, _ := s.backend.Current()
+	out := api.Reconciliation{Services: []string{}, Pool: c.Pool.Copied != ""}
+	for l := range c.Ledgers.Values() {
+		if !l.Found.IsZero() {
+			out.Services = append(out.Services, l.Service)
+		}
+	}
+	if len(out.Services) == 0 && !out.Pool {
+		return out, nil
+	}
+	by := cmp.Or(body.By, "an operator")
+	s.Log.InfoContext(r.Context(), "reconciling the backup targets with the state", "services", out.Services, "by", by)
+	if err := s.propose(r, state.ReconcileBackups{By: by}); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// LocationBackend reads backup targets.
+type LocationBackend interface {
+	// ListLocation returns the backups in a target, TARGET/CLUSTER or TARGET/CLUSTER/SERVICE.
+	ListLocation(ctx context.Context, location string) (exchange.StoredBackups, error)
+}
+
+func (s *server) storedBackups(r *http.Request) (any, error) {
+	if s.backend.LocationBackend == nil {
+		return nil, &api.Error{Status: http.StatusNotFound, Message: "this server cannot list backup targets"}
+	}
+	return s.backend.ListLocation(r.Context(), r.URL.Query().Get("location"))
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -282,4 +283,25 @@ func (s *server) revokeCertificate(r *http.Request) (any, error) {
 	}
 	s.Log.InfoContext(r.Context(), "host certificate revocation requested", "serial", serial)
 	return s.certificates(r)
+}
+
+// HelperBackend manages this host's helper containers.
+type HelperBackend interface {
+	// RenewHelpers returns once the replacements have started.
+	RenewHelpers(ctx context.Context) (api.HelperRenewal, error)
+}
+
+func (s *server) renewHelpers(r *http.Request) (any, error) {
+	if s.backend.HelperBackend == nil {
+		return api.HelperRenewal{}, nil
+	}
+	renewal, err := s.backend.RenewHelpers(r.Context())
+	if err != nil {
+		return nil, &api.Error{
+			Status:  http.StatusServiceUnavailable,
+			Message: "cannot replace the outdated helper containers: " + err.Error(),
+			Hint:    "check Docker on this host, and try again",
+		}
+	}
+	return renewal, nil
 }

@@ -1,7 +1,10 @@
 package server
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/decide/traffic"
@@ -137,4 +140,69 @@ func (v view) jobState(name string, run state.JobRun) (api.ServiceState, *api.Jo
 		}
 	}
 	return last.State, last
+}
+
+func (v view) missingCertificates(s state.Service) (all []api.MissingCertificate) {
+	if s.Ingress.TLS == "" {
+		return nil
+	}
+	for _, name := range s.Ingress.Hosts {
+		h := state.SecureHost{Name: strings.ToLower(name), Service: s.Name, Mode: s.Ingress.TLS}
+		c := v.cert(h)
+		if c.State != api.CertNone && c.State != api.CertExpired {
+			continue
+		}
+		order, _ := v.CertOrders.Get(h.Name)
+		m := api.MissingCertificate{Hostname: h.Name, ServesHTTP: v.ServesPlain(h)}
+		switch {
+		case !h.Ordered():
+			m.Reason, m.Hint = "tls is manual, and no valid certificate has been imported", "run "+problems.ImportCommand(h.Name)
+		case v.Main().Spec.TLS == nil:
+			m.Reason, m.Hint = "the main project names no CA", "set x-supervisor.tls in the main project"
+		case c.Waits != "":
+			m.Reason, m.Hint = "the order waits: "+c.Waits, "run supervisord certs to see the next attempt"
+		case c.Ordering || order.Demanded || c.Failures == 0:
+			m.Reason, m.Pending = "the order is in progress", true
+		default:
+			m.Reason = fmt.Sprintf("the order failed (%s): %s", c.FailedChallenge, c.Error)
+			m.Hint = "it is retried automatically; to retry now, run supervisord certs renew " + strings.ReplaceAll(h.Name, "*", `\*`)
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+// sleep returns nil unless a service of the view's spec can sleep.
+func (v view) sleep(name string) *api.Sleep {
+	s := v.Spec.Services[name]
+	if scale, _ := v.Scales.Get(name); !v.MaySleep(name) || s.Once() || scale.Stopped() {
+		return nil
+	}
+	last, asleep := v.SleepOf(name)
+	out := &api.Sleep{Asleep: asleep, Since: last.Since, Failed: v.WakeFailed(name), IdleSeconds: v.IdleTime(name).Seconds()}
+	out.Why = v.about(name, last.Why)
+	switch owner := cmp.Or(s.SidecarOf(), name); {
+	case asleep, v.KeepsProjectAwake() == "":
+	case v.Spec.Services[owner].Idle > 0:
+		out.KeptAwakeBy = v.KeepsAwake(owner)
+	default:
+		out.KeptAwakeBy = v.KeepsProjectAwake()
+	}
+	return out
+}
+
+// explainSleep adds the sleep status, which may be nil, to the sentence about a service's count.
+func explainSleep(s *api.Sleep, name, sentence string) string {
+	switch {
+	case s == nil:
+		return sentence
+	case s.Asleep:
+		return fmt.Sprintf("%s is asleep after %s", name, s.Why)
+	case s.Why != "":
+		sentence += "; it was woken by " + s.Why
+	}
+	if s.KeptAwakeBy != "" {
+		sentence += "; it is kept awake by " + s.KeptAwakeBy
+	}
+	return sentence
 }

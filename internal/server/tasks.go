@@ -1,11 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -126,4 +129,80 @@ func (s *server) relocate(kind state.TaskKind) func(*http.Request) (any, error) 
 		return s.order(r, api.TaskOrder{Kind: kind, Service: r.PathValue("name"), To: body.Host, Backup: body.Backup,
 			RestoreOptions: how, By: body.By})
 	}
+}
+
+func (s *server) cancel(r *http.Request) (any, error) {
+	var body api.Cancel
+	if err := readBody(r, &body); err != nil {
+		return nil, err
+	}
+	c := s.current(r)
+	if body.Service != "" {
+		body.Service = callerOf(r).qualify(body.Service)
+	}
+	k, err := plan.ChooseCancellation(c, body.Service, cmp.Or(body.By, "an operator"))
+	if refusal, refused := errors.AsType[*plan.Refusal](err); refused {
+		e := &api.Error{Status: http.StatusConflict, Message: refusal.Message, Hint: refusal.Hint}
+		if refusal.Reason == plan.RefusalUnknown {
+			e.Status = http.StatusNotFound
+		}
+		return nil, e
+	} else if err != nil {
+		return nil, err
+	}
+	s.Log.InfoContext(r.Context(), "cancellation requested", "project", c.Scope(), "task", k.Task.ID, "rollback", k.Rollback, "by", body.By)
+	if k.Task.ID == "" {
+		k.Command = c.Scoped(k.Command)
+	}
+	if err := s.proposeIfSupported(r, k.Command); err != nil {
+		return nil, err
+	}
+	_, wasLoading := c.LoadingRollback()
+	done := api.Canceled{Rollback: k.Rollback, Paused: k.Rollback != 0 && !wasLoading && s.current(r).Rollout.Paused}
+	if k.Task.ID != "" {
+		done.Task = &k.Task
+	}
+	return done, nil
+}
+
+// beginInTurn starts a task once no other kind of operation blocks it. A migration may outlast any client's
+// timeout, so the task waits for that instead of the request.
+func (s *server) beginInTurn(r *http.Request, o api.TaskOrder) (state.Task, error) {
+	o.AfterMigration = turnLimitOf(r) > 0
+	hasTask := func() bool {
+		c := s.current(r)
+		source, _ := c.FindBackup(o.Backup)
+		running, exists := c.Tasks.Get(cmp.Or(source.Service, o.Service))
+		return exists && !running.IsScheduledRestoreTest()
+	}
+	var t state.Task
+	err := inTurn(r, hasTask, func() (err error) {
+		t, err = s.backend.BeginTask(r.Context(), o)
+		return err
+	})
+	return t, err
+}
+
+// inTurn repeats start while another operation blocks it. It does not wait if isDuplicate reports an
+// operation of the same kind, so that a repeated request is not carried out twice.
+func inTurn(r *http.Request, isDuplicate func() bool, start func() error) error {
+	deadline := time.Now().Add(turnLimitOf(r))
+	for {
+		err := start()
+		if !exchange.IsBusy(err) || isDuplicate() || !time.Now().Before(deadline) {
+			return err
+		}
+		select {
+		case <-r.Context().Done():
+			return err
+		case <-time.After(exchange.TurnInterval):
+		}
+	}
+}
+
+func turnLimitOf(r *http.Request) time.Duration {
+	if r.Header.Get(exchange.WaitHeader) == "false" {
+		return 0
+	}
+	return exchange.TurnLimit
 }

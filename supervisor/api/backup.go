@@ -1,8 +1,12 @@
 package api
 
 import (
+	"context"
+	"net/http"
+	"net/url"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -95,4 +99,88 @@ type BackupUse struct {
 	// Again restores the backup even if the same restore has finished within the last 30 minutes.
 	Again bool `json:"again,omitempty"`
 	state.RestoreOptions
+}
+
+// BackupPrune is the body of POST /v1/backups/prune.
+type BackupPrune struct {
+	Service string `json:"service"`
+	// Revision is Backups.Revision of the list that the operator has seen. The request
+	// is rejected if another revision is active.
+	Revision uint64 `json:"revision"`
+	// BeforeDeploy also removes the expired backups that rollbacks with data need.
+	BeforeDeploy bool `json:"before_deploy,omitempty"`
+	// Missing also forgets the files that are missing or at a former S3 endpoint.
+	Missing bool   `json:"missing,omitempty"`
+	By      string `json:"by,omitempty"`
+}
+
+// Reconciliation is the response to POST /v1/backups/reconcile.
+type Reconciliation struct {
+	// Services lists the services whose targets had unknown files, or whose host was copied.
+	Services []string `json:"services"`
+	// Pool reports whether the host pool was suspended, and has resumed.
+	Pool bool `json:"pool,omitempty"`
+}
+
+// ReconcileBackups declares this cluster the only one that uses its backup targets, so that
+// deletions resume.
+func (c *Client) ReconcileBackups(ctx context.Context, a BackupAcknowledgment) (Reconciliation, error) {
+	return send[Reconciliation](ctx, c, http.MethodPost, "v1/backups/reconcile", a)
+}
+
+// StoredBackups returns the backups in a location, including those of other clusters.
+func (c *Client) StoredBackups(ctx context.Context, location string) (exchange.StoredBackups, error) {
+	return get[exchange.StoredBackups](ctx, c, "v1/backups/stored", url.Values{"location": {location}})
+}
+
+// ContinuousBackup is the status of a service's continuous backup.
+type ContinuousBackup struct {
+	Service string `json:"service"`
+	// Enabled is false if x-backup.continuous was removed. The archive can still be restored.
+	Enabled bool `json:"enabled"`
+	// Windows lists the periods in which any time can be restored, oldest first.
+	Windows []state.Window `json:"windows"`
+	// Latest describes the end of the archive like a backup. Its start time is the time of
+	// the last transaction. It is omitted if nothing can be restored.
+	Latest *Backup `json:"latest,omitempty"`
+	// Follows is the ID of the newest backup whose data is older than Latest. Times cannot show that
+	// if a clock was wrong.
+	Follows string `json:"follows,omitempty"`
+	// ExposureSeconds is the age of that transaction, which is how much would be lost if
+	// only the targets were left. It is omitted if nothing can be restored.
+	ExposureSeconds *float64 `json:"exposure_seconds,omitempty"`
+	// Receiver is the host that receives the WAL, and Streaming reports whether it is
+	// connected. If OffHost is set, it also has the transactions that await their upload,
+	// and a recovery from the loss of the database's host includes them.
+	Receiver  string `json:"receiver,omitempty"`
+	Streaming bool   `json:"streaming"`
+	OffHost   bool   `json:"off_host"`
+	// BaseBackups counts the base backups, and LastBaseBackup is the time of the newest.
+	BaseBackups    int       `json:"base_backups"`
+	LastBaseBackup time.Time `json:"last_base_backup,omitzero"`
+	// Tested is the time of the last restore test that passed.
+	Tested time.Time `json:"tested,omitzero"`
+	// Problem describes the most serious problem, or is empty if there is none.
+	Problem string `json:"problem,omitempty"`
+}
+
+// PhaseLost is the phase that the API reports for an active instance on a lost
+// host. Such an instance holds data, so it is not replaced automatically.
+const PhaseLost state.Phase = "lost"
+
+// Recovery describes how a service can be recovered after the loss of its host.
+type Recovery struct {
+	// From is the lost host.
+	From string `json:"from"`
+	// Hosts can take over the service, best first. If there is none, Obstacle has
+	// the reason.
+	Hosts    []string `json:"hosts"`
+	Obstacle string   `json:"obstacle,omitempty"`
+	// Restorable reports whether a remaining host has access to a backup. If not,
+	// the service can only start empty.
+	Restorable bool `json:"restorable"`
+	// After lists the services to recover first, because their backups hold storage that
+	// this service mounts. Shared is set if other services' backups hold all of its data.
+	After  []string `json:"after,omitempty"`
+	Shared bool     `json:"shared,omitempty"`
 }

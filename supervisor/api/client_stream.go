@@ -149,3 +149,9 @@ func (c *Client) Logs(ctx context.Context, service string, q LogsQuery, out io.W
 	}
 	return nil
 }
+
+// Gap is a range of requested events that are no longer retained.
+type Gap struct {
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last"`
+}

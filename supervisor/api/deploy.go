@@ -1,8 +1,11 @@
 package api
 
 import (
+	"context"
+	"net/url"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -92,4 +95,38 @@ type Pulls struct {
 	// Waiting describes each deploy of the project that is waiting for its turn, in order. It starts with
 	// the operations that hold up the first deploy's backups.
 	Waiting []string `json:"waiting,omitempty"`
+}
+
+// ReleaseProgress is the status of one service in an open release.
+type ReleaseProgress struct {
+	Service string `json:"service"`
+	// Stage is "backups", "jobs", "dependencies", "replacement", "monitoring" or "verdict". It
+	// is omitted until all hosts run a version that records it.
+	Stage state.Stage `json:"stage,omitempty"`
+	// Since is when the service's update last advanced.
+	Since time.Time `json:"since,omitzero"`
+	// Waiting is what the service is waiting for, if anything.
+	Waiting string `json:"waiting,omitempty"`
+}
+
+// Shortfall is the reason why a service does not do what its definition asks for.
+type Shortfall = plan.Shortfall
+
+// Readiness is the response to GET /v1/readiness and GET /v1/readiness/pages.
+type Readiness struct {
+	// Shortfalls is sorted by service. A service that is stopped or asleep has none.
+	Shortfalls []Shortfall `json:"shortfalls"`
+}
+
+// Readiness returns the services that lack instances, or whose job has not completed. waited is how long the
+// caller has been waiting for them.
+func (c *Client) Readiness(ctx context.Context, waited time.Duration) (Readiness, error) {
+	return get[Readiness](ctx, c, "v1/readiness", url.Values{"waited": {waited.String()}})
+}
+
+// BrokenPages is like Readiness for the sites whose front page fails. It blocks until they have responded.
+func (c *Client) BrokenPages(ctx context.Context, waited time.Duration) (Readiness, error) {
+	waiting, end := withoutResponseTimeout(c)
+	defer end()
+	return get[Readiness](ctx, waiting, "v1/readiness/pages", url.Values{"waited": {waited.String()}})
 }

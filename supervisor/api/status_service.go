@@ -68,3 +68,29 @@ type HostUsage struct {
 	Memory float64 `json:"memory"`
 	Disk   float64 `json:"disk"`
 }
+
+// MissingCertificate is a hostname with TLS that browsers reject, because it has no valid certificate.
+type MissingCertificate struct {
+	Hostname string `json:"hostname"`
+	// Reason explains why there is no certificate. Hint is the next step, and is omitted while Pending is set.
+	Reason string `json:"reason"`
+	Hint   string `json:"hint,omitempty"`
+	// Pending reports whether an order is in progress or about to start. Otherwise no certificate arrives soon.
+	Pending bool `json:"pending,omitzero"`
+	// ServesHTTP reports whether the hostname serves HTTP meanwhile, as it did before it got TLS.
+	ServesHTTP bool `json:"serves_http,omitzero"`
+}
+
+// Sleep is the status of a service that scales to zero.
+type Sleep struct {
+	Asleep bool `json:"asleep"`
+	// Since and Why describe the last time that the service fell asleep or woke.
+	Since time.Time `json:"since,omitzero"`
+	Why   string    `json:"why,omitempty"`
+	// Failed reports whether the last start has failed.
+	Failed bool `json:"failed,omitempty"`
+	// IdleSeconds is the idle time after which the service sleeps.
+	IdleSeconds float64 `json:"idle_seconds"`
+	// KeptAwakeBy names what currently prevents sleep, other than load.
+	KeptAwakeBy string `json:"kept_awake_by,omitempty"`
+}

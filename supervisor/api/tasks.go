@@ -1,6 +1,12 @@
 package api
 
-import "github.com/supervisord/supervisord/internal/state"
+import (
+	"context"
+	"net/http"
+
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/state"
+)
 
 // TaskAnswer is the response to GET /v1/tasks/{id} and to the calls that start
 // a task.
@@ -36,4 +42,46 @@ type Relocation struct {
 	// Join lets a move switch to the destination's copy of shared storage. The service's own
 	// copy is stored alongside it.
 	Join bool `json:"join,omitempty"`
+}
+
+// Cancel is the body of POST /v1/cancel.
+type Cancel struct {
+	// Service is the service whose data would be replaced or moved. It may be empty if there is only one choice.
+	Service string `json:"service,omitempty"`
+	By      string `json:"by,omitempty"`
+}
+
+// Canceled is the response to POST /v1/cancel.
+type Canceled struct {
+	// Task is the restore, recovery or move that was canceled. It is omitted for a rollback that had none to end.
+	Task *state.Task `json:"task,omitempty"`
+	// Rollback is the revision that a canceled rollback with data would have restored.
+	Rollback uint64 `json:"rollback,omitempty"`
+	// Paused is set if that rollback had already activated its revision, which cannot be undone automatically.
+	Paused bool `json:"paused,omitempty"`
+}
+
+// Cancel cancels a restore, a move or a rollback with data that has not committed.
+func (d Data) Cancel(ctx context.Context, k Cancel) (Canceled, error) {
+	return send[Canceled](ctx, d.Client, http.MethodPost, "v1/cancel", k)
+}
+
+// WithoutWaiting returns a client whose backups, restores, moves and switches do not wait for other
+// operations. They fail with an *Error that has WaitsFor instead.
+func (c *Client) WithoutWaiting() *Client {
+	copied := *c
+	copied.wait = "false"
+	return &copied
+}
+
+// postInTurn sends a request that may have to wait for another operation.
+func postInTurn[T TaskAnswer | Standby](ctx context.Context, c *Client, path string, body any) (T, error) {
+	if c.wait == "false" {
+		return send[T](ctx, c, http.MethodPost, path, body)
+	}
+	ctx, cancel := context.WithTimeout(ctx, exchange.TurnLimit+responseHeaderTimeout)
+	defer cancel()
+	copied := *c
+	copied.wait = "true"
+	return postWithoutTimeout[T](ctx, &copied, path, body)
 }

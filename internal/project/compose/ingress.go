@@ -3,11 +3,14 @@ package compose
 import (
 	"fmt"
 	"maps"
+	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -260,5 +263,84 @@ func readHealthHeaders(at *map[string]string) shape {
 		for _, name := range v.names {
 			(*at)[name] = readText(r, p.child(name), v.fields[name])
 		}
+	}
+}
+
+// checkCache rejects a cache that would serve one user's pages to others.
+func (b *builder) checkCache(p place, s state.Service) {
+	for n, rule := range s.Ingress.Static {
+		if rule.Path == "/" && rule.IgnoreCookies {
+			b.path(p.child("static", index(n), "ignore_cookies"), "with the path /, one user's pages would be served to others",
+				"no ignore_cookies, or only paths that are the same for all users, such as /assets/")
+		}
+	}
+}
+
+// checkNginxPorts rejects a published port on which nginx listens.
+func (b *builder) checkNginxPorts(spec state.Spec) {
+	served := false
+	for _, s := range spec.Services {
+		served = served || s.IsPublic()
+	}
+	listens := slices.Concat(spec.Nginx.Listen, spec.Nginx.ListenTLS)
+	if len(spec.Nginx.Listen) == 0 {
+		listens = append(listens, "80")
+	}
+	for _, name := range b.serviceNames() {
+		for _, port := range spec.Services[name].Container.Ports {
+			if served && port.Protocol != "udp" && slices.ContainsFunc(listens, func(l string) bool { return listensOn(l, port.HostIP, port.Published) }) {
+				b.path(b.portPath(place{"services", name, "ports"}, port), "nginx listens on port "+port.Published+" for x-ingress",
+					"another host port, or other ports in x-supervisor.nginx.listen")
+			}
+		}
+	}
+}
+
+// listensOn reports whether an entry of x-supervisor.nginx.listen takes a port on an address, which is "" for all.
+func listensOn(listen, ip, port string) bool {
+	if _, err := strconv.Atoi(listen); err == nil {
+		listen = ":" + listen
+	}
+	host, own, err := net.SplitHostPort(listen)
+	isAll := func(address string) bool { return slices.Contains([]string{"", "*", "0.0.0.0", "::"}, address) }
+	return err == nil && own == port && (isAll(host) || isAll(ip) || host == ip)
+}
+
+func readFastCGI(f *lbconfig.FastCGI) shape {
+	return rules{closed: true, known: table{
+		"root": {
+			read: into(&f.Root, readText), previews: true,
+			doc: "document root inside the container (default `/var/www/html`)",
+		},
+		"index": {
+			read: into(&f.Index, readText), previews: true,
+			doc: "front controller, relative to `root` (default `index.php`)",
+		},
+		"scripts": {
+			read: into(&f.Scripts, readStrings), previews: true,
+			doc: "other scripts that clients may run, such as `/cron.php`, `/*.php` or `/wp-admin/` (default: none)",
+		},
+	}}.check
+}
+
+// fpmImage matches image names such as php:8-fpm and wordpress:fpm-alpine.
+var fpmImage = regexp.MustCompile(`\bfpm\b`)
+
+// fpmPort is the default port of php-fpm.
+const fpmPort = 9000
+
+// adviseProtocol rejects settings with which nginx would send HTTP requests to php-fpm, or let
+// clients run any script.
+func (b *builder) adviseProtocol(p place, s state.Service) {
+	in := s.Ingress
+	if in == nil {
+		return
+	}
+	if slices.Contains(in.FastCGI.Scripts, "/") {
+		b.path(p.child("fastcgi", "scripts"), `"/" would let clients run every PHP file below root, including uploaded files`,
+			`"/*.php", and the directories that hold only code, such as /wp-admin/`)
+	}
+	if in.Port == fpmPort && fpmImage.MatchString(s.Container.Image) && !b.setsIngressKey(s.Name, "protocol") {
+		b.path(p.child("port"), "php-fpm does not speak HTTP, so every request would fail", "protocol: fastcgi, or protocol: http if a web server has this port")
 	}
 }

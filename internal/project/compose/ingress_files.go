@@ -8,6 +8,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -162,3 +164,35 @@ func (o ownFiles) directory(r *report, p place, v *value) string {
 
 // engineVolumes is Docker's default directory for volumes.
 const engineVolumes = "/var/lib/docker/volumes/"
+
+// noUsers is the value of basic_auth with which a service with paths does not inherit a password.
+const noUsers = "off"
+
+// users returns the shape of basic_auth. A relative path is embedded in the spec, and an absolute
+// path is a file that every host has.
+func (o ownFiles) users(at *lbconfig.Access) shape {
+	return func(r *report, p place, v *value) {
+		str(r, p, v)
+		if v.text == noUsers {
+			return
+		}
+		r.usage.userFiles = append(r.usage.userFiles, v.text)
+		if at.BasicAuth = v.text; r.isBad(p) || filepath.IsAbs(v.text) {
+			return
+		}
+		o.decodedText(&at.Users)(r, p, v)
+		r.usage.use(absolute(o.dir, v.text), state.InputSecret)
+		// nginx would take spaces for a part of a hash.
+		at.Users.Text = string(text.TrimLines([]byte(at.Users.Text)))
+	}
+}
+
+// decodedText is text for a file that nginx parses. nginx would take a byte order mark for a part of the first word.
+func (o ownFiles) decodedText(at *lbconfig.Text) shape {
+	return func(r *report, p place, v *value) {
+		o.text(at)(r, p, v)
+		if at.Text = text.Decode(at.Text); strings.ContainsRune(at.Text, 0) {
+			r.at(p, v, v.written()+" contains a NUL byte", wantUTF8)
+		}
+	}
+}

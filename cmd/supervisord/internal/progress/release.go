@@ -1,11 +1,15 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
@@ -207,4 +211,90 @@ func (p *events) awaitRollback(ctx context.Context, failed api.Release) error {
 		}
 	}
 	return nil
+}
+
+// Loads waits until a rollback with data has loaded its copies, and returns the release that it has started.
+func (w *Watch) Loads(ctx context.Context, client *api.Client, begun api.Deployed) (api.Deployed, error) {
+	prepared := begun.Release.Rollback
+	if prepared == nil || begun.Repeated {
+		return begun, nil
+	}
+	ctx, cancel := cli.WithTimeout(ctx, w.Timeout)
+	defer cancel()
+	p := &events{Watch: w, client: client, after: begun.LastEvent, scope: scope{services: []string{}, revision: begun.Release.Revision}}
+	var failure error
+	err := p.until(ctx, func() (bool, error) {
+		all, err := client.Releases(ctx)
+		if err != nil {
+			return false, err
+		}
+		// The newest release comes first.
+		at := slices.IndexFunc(all.Releases, func(r api.Release) bool { return r.Rollback != nil && r.Rollback.ID >= prepared.ID })
+		if at < 0 {
+			// This host has not caught up with the rollback yet.
+			return false, nil
+		}
+		switch now := all.Releases[at].Rollback; {
+		case now.ID != prepared.ID:
+			failure = errors.New("another rollback has replaced this one")
+		case now.Result != 0 && at > 0:
+			begun.Release = all.Releases[at-1]
+		case now.Error != "":
+			failure = fmt.Errorf("nothing was changed: %s", console.Printable(now.Error))
+		default:
+			p.printWaits(now.Progress, time.Now())
+			return false, nil
+		}
+		return true, nil
+	})
+	if err != nil {
+		err = w.unfinished(fmt.Sprintf("the rollback to revision %d", prepared.To), err, "supervisord status")
+		return begun, WithCancelHint(err)
+	}
+	begun.LastEvent = p.after
+	return begun, failure
+}
+
+// WithCancelHint adds the command that cancels a rollback with data to the error of a wait that has ended early.
+func WithCancelHint(err error) error {
+	return fmt.Errorf("%w, and supervisord cancel cancels it until it swaps the data", err)
+}
+
+const (
+	// failedRequestsTimeout is the timeout for reading nginx's logs, and failedRequestsTail the lines read of each.
+	failedRequestsTimeout = 10 * time.Second
+	failedRequestsTail    = 2000
+	// shownPaths is the number of paths that are printed.
+	shownPaths = 3
+)
+
+// failedRequest matches a line of nginx's access log with a 5xx response from an instance. It captures the
+// method with the URL before its query, and the status.
+var failedRequest = regexp.MustCompile(`(?m)^\S+ \| (\S+ [^\s?]+)\S* (5\d\d) level=error .* instance=[^-\s]`)
+
+// printFailedRequests prints the most frequent failed requests during a release, if the caller may read logs.
+// The release's own message is also for those who may not, so it hides uncommon paths.
+func (p *events) printFailedRequests(ctx context.Context, r api.Release) {
+	ctx, cancel := context.WithTimeout(ctx, failedRequestsTimeout)
+	defer cancel()
+	var log strings.Builder
+	err := p.client.Logs(ctx, "", api.LogsQuery{Nginx: true, Since: r.At, Tail: failedRequestsTail}, &log)
+	if refusal, ok := errors.AsType[*api.Error](err); err != nil && !(ok && refusal.Status < 500) {
+		fmt.Fprintf(p.Err, "warning: cannot list the failed requests: %v\n", err)
+	}
+	if failures := mostFrequentFailures(log.String()); len(failures) > 0 {
+		fmt.Fprintf(p.Err, "failed requests since revision %d: %s\n", r.Revision, console.Printable(strings.Join(failures, ", ")))
+	}
+}
+
+func mostFrequentFailures(log string) (failures []string) {
+	counts := map[string]int{}
+	for _, m := range failedRequest.FindAllStringSubmatch(log, -1) {
+		counts[m[1]+" with "+m[2]]++
+	}
+	byCount := func(a, b string) int { return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b)) }
+	for _, request := range slices.SortedFunc(maps.Keys(counts), byCount)[:min(len(counts), shownPaths)] {
+		failures = append(failures, fmt.Sprintf("%d × %s", counts[request], request))
+	}
+	return failures
 }

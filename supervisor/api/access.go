@@ -1,11 +1,14 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -84,4 +87,55 @@ func (a Access) RevokeToken(ctx context.Context, name string) (AccessTokens, err
 func (a Access) SignOutBrowsers(ctx context.Context) error {
 	_, err := send[struct{}](ctx, a.Client, http.MethodDelete, "v1/sign-ins", struct{}{})
 	return err
+}
+
+// Audit is the response to GET /v1/audit.
+type Audit struct {
+	// Entries lists the newest matching entries, oldest first.
+	Entries []state.AuditEntry `json:"entries"`
+	// Stale is set if this host cannot reach the cluster, so entries may be missing.
+	Stale bool `json:"stale,omitempty"`
+}
+
+// AuditQuery selects audit entries. The zero value selects the newest 100.
+type AuditQuery struct {
+	// Who selects the entries of one identity, or of the API token with that name.
+	Who   string
+	Since time.Time
+	Limit int
+}
+
+// GetAudit returns entries of the cluster's audit trail.
+func GetAudit(ctx context.Context, c *Client, q AuditQuery) (Audit, error) {
+	values := url.Values{"who": {q.Who}, "limit": {strconv.Itoa(cmp.Or(q.Limit, exchange.DefaultAuditEntries))}}
+	if !q.Since.IsZero() {
+		values.Set("since", q.Since.UTC().Format(time.RFC3339Nano))
+	}
+	return get[Audit](ctx, c, "v1/audit", values)
+}
+
+// SignInCode is the response to POST /v1/sign-in/code. A browser can use the
+// code to sign in once, before it expires.
+type SignInCode struct {
+	// Page is the URL of the web UI, such as "http://127.0.0.1:9370/".
+	Page    string    `json:"page"`
+	Code    string    `json:"code"`
+	Expires time.Time `json:"expires"`
+}
+
+// SignIn is the body of POST /v1/sign-in.
+type SignIn struct {
+	Code string `json:"code"`
+}
+
+// SignedIn is the response to POST /v1/sign-in. The key is sent in the same way
+// as the token, and is valid until it expires.
+type SignedIn struct {
+	Key     string    `json:"key"`
+	Expires time.Time `json:"expires"`
+}
+
+// SignInCodeFrom requests a browser sign-in code from the daemon.
+func SignInCodeFrom(ctx context.Context, c *Client) (SignInCode, error) {
+	return send[SignInCode](ctx, c, http.MethodPost, "v1/sign-in/code", struct{}{})
 }
