@@ -34,11 +34,12 @@ func Setup(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "setup [URL...]",
 		Short: "Create, extend or upgrade a cluster over SSH",
-		Long: `setup turns Debian or Ubuntu servers into a cluster. It logs in as root or uses
-sudo, and checks every host before it changes any. It installs Docker, nginx and
-this version of supervisord, opens the ports in ufw or firewalld, and joins the
-hosts on their private network, or through WireGuard if they have none. Finally,
-it connects to port 80 of each host.
+		Long: `setup turns Debian servers into a cluster. It logs in as root or uses sudo, and
+checks every host before it changes any. It installs Docker, nginx and this
+version of supervisord, opens the ports in ufw or firewalld, and joins the hosts
+on their private network, or through WireGuard if they have none. Finally, it
+connects to port 80 of each host. It accepts Ubuntu too, but has never been
+tested there.
 
 To add a host, list it with the others. Hosts with an older version are upgraded
 one at a time, and setup stops at the first host that is not healthy. After a
