@@ -150,7 +150,7 @@ func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 	t.Run("to a file", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "shop.tar")
 		r := order(exchange.TaskOrder{Kind: state.TaskRestore, Backup: first.Backup, To: "file:" + path})
-		// Follow the steps in docs/details/engines.md. The dump is compressed if
+		// Follow the steps in docs/data/databases.md. The dump is compressed if
 		// the database image has zstd.
 		text, err := exec.CommandContext(t.Context(), "sh", "-c", `tar -xOf "$0" --wildcards 'databases/shop.dump.*' | if tar -tf "$0" | grep -q 'dump\.zst'; then zstd -d; else cat; fi`, path).Output()
 		if err != nil || bytes.Count(text, []byte("\n")) < int(s.rows) {

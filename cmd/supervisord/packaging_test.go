@@ -59,16 +59,26 @@ func TestDebianPackageConflictsWithSupervisor(t *testing.T) {
 	}
 }
 
-// The installation guide links to these files, from the directory that holds the manual.
+// The package has every page of the manual, and the files that its installation and upgrade guides link to.
 func TestDebianPackageHasTheFilesThatTheManualNeeds(t *testing.T) {
 	type file struct{ Src, Dst string }
 	var config struct{ Contents []file }
 	if err := yaml.Unmarshal(repositoryFile(t, "systemd/package/nfpm.yaml"), &config); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"nginx.conf", "README.md"} {
+	for _, name := range []string{"nginx.conf", "README.md", "CHANGELOG.md"} {
 		if !slices.Contains(config.Contents, file{name, "/usr/share/doc/supervisord/" + name}) {
 			t.Errorf("the package lacks %s", name)
+		}
+	}
+	pages, err := filepath.Glob("../../docs/*/*.md")
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("found no pages: %v", err)
+	}
+	for _, page := range pages {
+		dir := filepath.Dir(strings.TrimPrefix(page, "../../"))
+		if !slices.Contains(config.Contents, file{dir + "/*.md", "/usr/share/doc/supervisord/" + dir + "/"}) {
+			t.Errorf("the package lacks %s", page)
 		}
 	}
 }

@@ -49,12 +49,24 @@ contents:
     dst: /usr/share/doc/supervisord/nginx.conf
   - src: README.md
     dst: /usr/share/doc/supervisord/README.md
+  - src: CHANGELOG.md
+    dst: /usr/share/doc/supervisord/CHANGELOG.md
   - src: docs/*.md
     dst: /usr/share/doc/supervisord/docs/
   - src: docs/reference/*.md
     dst: /usr/share/doc/supervisord/docs/reference/
-  - src: docs/details/*.md
-    dst: /usr/share/doc/supervisord/docs/details/
+  - src: docs/start/*.md
+    dst: /usr/share/doc/supervisord/docs/start/
+  - src: docs/deploy/*.md
+    dst: /usr/share/doc/supervisord/docs/deploy/
+  - src: docs/scale/*.md
+    dst: /usr/share/doc/supervisord/docs/scale/
+  - src: docs/traffic/*.md
+    dst: /usr/share/doc/supervisord/docs/traffic/
+  - src: docs/data/*.md
+    dst: /usr/share/doc/supervisord/docs/data/
+  - src: docs/operate/*.md
+    dst: /usr/share/doc/supervisord/docs/operate/
   - src: docs/internals/*.md
     dst: /usr/share/doc/supervisord/docs/internals/
   - src: docs/man/*.8

@@ -46,7 +46,7 @@ func readDifferences(t *testing.T) (d differences) {
 
 func TestManualListsTheIntendedDifferences(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/details/variables-and-files.md")
+	page, err := os.ReadFile("../../docs/deploy/compose.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestManualListsTheIntendedDifferences(t *testing.T) {
 		listed = append(listed, strings.TrimSpace(strings.Split(row, "|")[1]))
 	}
 	if topics := readDifferences(t).topics; !slices.Equal(listed, topics) {
-		t.Errorf("docs/details/variables-and-files.md lists\n%q\nbut testdata/differences.txt has\n%q", listed, topics)
+		t.Errorf("docs/deploy/compose.md lists\n%q\nbut testdata/differences.txt has\n%q", listed, topics)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestPasswordRotation(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
 	build(t)
-	page, err := os.ReadFile("../../docs/passwords.md")
+	page, err := os.ReadFile("../../docs/data/databases.md")
 	steps := regexp.MustCompile("(?s)```sql(.*?)```").FindAllStringSubmatch(string(page), -1)
 	if err != nil || len(steps) != 2 {
 		t.Fatalf("found %d SQL blocks: %v", len(steps), err)

@@ -18,7 +18,7 @@ import (
 // pgBouncerRecipe returns the manual's compose file, with test images, a site and the database that the recipe assumes.
 func pgBouncerRecipe(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/pgbouncer.md")
+	page, err := os.ReadFile("../../docs/data/databases.md")
 	recipe := regexp.MustCompile("(?s)```yaml\nservices:\n(.*?)```").FindSubmatch(page)
 	if err != nil || recipe == nil {
 		t.Fatalf("found no compose file: %v", err)

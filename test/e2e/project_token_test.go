@@ -57,11 +57,11 @@ func TestPreviewWithProjectToken(t *testing.T) {
 	}
 }
 
-// TestPreviewWorkflowOfTheCIGuide runs the steps in docs/ci.md over the API.
+// TestPreviewWorkflowOfTheCIGuide runs the steps in docs/deploy/ci.md over the API.
 func TestPreviewWorkflowOfTheCIGuide(t *testing.T) {
 	testenv.Full(t)
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/ci.md")
+	guide, err := os.ReadFile("../../docs/deploy/ci.md")
 	steps := regexp.MustCompile(`'closed'\n +run: (.*)`).FindAllSubmatch(guide, -1)
 	if len(steps) != 2 {
 		t.Fatalf("the guide has %d steps for pull requests, want 2: %v", len(steps), err)

@@ -126,7 +126,7 @@ func postgresClaiming(t *testing.T, major string) string {
 	return name
 }
 
-// TestMajorVersionUpgrade follows the steps in docs/databases.md. Both images run the same
+// TestMajorVersionUpgrade follows the steps in docs/data/databases.md. Both images run the same
 // binaries, so it does not show that a dump loads into another version.
 func TestMajorVersionUpgrade(t *testing.T) {
 	testenv.Release(t)

@@ -78,7 +78,7 @@ var faults = []fault{
 		name: "ufw is enabled and reloaded", keeps: true, lasts: 10 * time.Second,
 		begin: `for port in 80 7946 7947; do ufw allow $port/tcp; done; ufw --force enable; ufw reload`, end: `ufw disable`,
 	}, {
-		// As docs/clusters.md says, the engine must be restarted after firewalld.
+		// As docs/operate/clusters.md says, the engine must be restarted after firewalld.
 		name: "firewalld is started and reloaded", lasts: 20 * time.Second, lossy: 0.08,
 		begin: `firewall-offline-cmd --add-port=80/tcp --add-port=7946-7947/tcp
 systemctl start firewalld; systemctl restart docker; sleep 5; firewall-cmd --reload`,

@@ -27,14 +27,14 @@ import (
 	"github.com/supervisord/supervisord/test/internal/hosts"
 )
 
-// previewJob is the job for pull requests in docs/ci.md.
+// previewJob is the job for pull requests in docs/deploy/ci.md.
 type previewJob struct {
 	Env   map[string]string
 	Steps []struct{ If, Run string }
 }
 
 func readPreviewJob(s *scene) previewJob {
-	guide, err := os.ReadFile("../../docs/ci.md")
+	guide, err := os.ReadFile("../../docs/deploy/ci.md")
 	s.must(err)
 	block := regexp.MustCompile("(?s)```yml\n(on:\n  pull_request:.*?)```").FindSubmatch(guide)
 	if block == nil {

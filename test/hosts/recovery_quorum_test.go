@@ -20,7 +20,7 @@ services:
     deploy: {placement: {constraints: [%s]}, update_config: {monitor: 1s}}
 `
 
-// TestSurvivorKeepsItsData follows "Survivors of a lost quorum" in docs/details/hosts-and-quorum.md.
+// TestSurvivorKeepsItsData follows "Survivors of a lost quorum" in docs/data/disaster-recovery.md.
 func TestSurvivorKeepsItsData(t *testing.T) {
 	testenv.Full(t)
 	s := bootWith(t, 2, false)

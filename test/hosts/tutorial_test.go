@@ -19,10 +19,10 @@ import (
 
 var codeBlock = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```$")
 
-// TestTutorial follows docs/tutorial.md from a laptop. A text block is the expected output of the previous block.
+// TestTutorial follows docs/start/tutorial.md from a laptop. A text block is the expected output of the previous block.
 func TestTutorial(t *testing.T) {
 	testenv.Full(t)
-	page, err := os.ReadFile("../../docs/tutorial.md")
+	page, err := os.ReadFile("../../docs/start/tutorial.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ func readBackup(r *report, p place, v *value, image string) *state.Backup {
 	keys["continuous"] = row{
 		read: into(&b.Continuous, readContinuous),
 		doc: "`true` or the keys below: archive PostgreSQL's write-ahead log, " +
-			"for [point-in-time recovery](../point-in-time-recovery.md)",
+			"for [point-in-time recovery](../data/point-in-time-recovery.md)",
 	}
 	rules{closed: true, known: keys}.check(r, p, v)
 	if v.kind != mapKind {

@@ -11,7 +11,7 @@ import (
 )
 
 // This file bounds the time and memory that reading a project can take. Each
-// limit is checked before the memory is allocated. docs/details/variables-and-files.md lists them.
+// limit is checked before the memory is allocated. docs/deploy/compose.md lists them.
 
 // MaxFileSize is the maximum size in bytes of a compose file, and of each file
 // that is read with it, such as an env file.

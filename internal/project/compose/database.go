@@ -41,7 +41,7 @@ func readDatabase(r *report, p place, v *value, service, image string) *state.Da
 		"port": {read: into(&db.Port, readPort), previews: true, doc: "database port (default: the engine's standard port)"},
 		"standby": {
 			read: into(&db.Standby, readBool), previews: true,
-			doc:        "run a PostgreSQL [standby](../failover.md) on another host (default: false)",
+			doc:        "run a PostgreSQL [standby](../data/failover.md) on another host (default: false)",
 			kubernetes: "the database has no standby; use a database operator",
 		},
 	}}.check(r, p, v)

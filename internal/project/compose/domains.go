@@ -13,7 +13,7 @@ func readDomains(r *report, p place, v *value) *lbconfig.Domains {
 	rules{closed: true, known: table{
 		"path": {
 			read: into(&d.Path, readText), previews: true,
-			doc: "path at which the application lists its [customers' domains](../customer-domains.md), " +
+			doc: "path at which the application lists its [customers' domains](../traffic/tls.md#customer-domains), " +
 				"one per line; nginx hides it",
 		},
 		"check": {

@@ -16,7 +16,7 @@ func (in *ingress) routingKeys() table {
 		},
 		"internal": {
 			read: into(&in.internal, readBool), previews: true,
-			doc:        "balance the [calls of other containers](../service-discovery.md#balancing-requests) to `port` by request",
+			doc:        "balance the [calls of other containers](../traffic/service-names.md#balancing-requests) to `port` by request",
 			kubernetes: "a Service balances connections instead of requests; use a service mesh",
 		},
 		"port": {read: into(&in.Port, readPort), previews: true, doc: "container port. Required"},

@@ -37,7 +37,7 @@ func TestRunbooksArePages(t *testing.T) {
 		{"/runbooks/service_down", http.StatusOK, []string{"add <code>--project NAME</code>"}},
 		{"/runbooks/raft", http.StatusOK, []string{`see <a href="no_leader">no_leader</a>`}},
 		{"/runbooks/path_mtu", http.StatusOK, []string{"<pre>ping -M do"}},
-		{"/runbooks/name_down", http.StatusOK, []string{"stable address (see <code>docs/service-discovery.md</code>)"}},
+		{"/runbooks/name_down", http.StatusOK, []string{"stable address (see <code>docs/traffic/service-names.md</code>)"}},
 		{"/runbooks/host_lost", http.StatusOK, []string{"<ol><li><strong>Power the host off.</strong>"}},
 		{"/runbooks/%3Cscript%3E", http.StatusNotFound, []string{"Runbook not found"}},
 	} {

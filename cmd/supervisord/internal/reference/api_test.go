@@ -56,7 +56,7 @@ type apiSchema struct {
 
 const apiIntroduction = `# HTTP API reference
 
-This page is generated from the OpenAPI document that every host serves at ` + "`/v1/openapi.json`" + `. See [HTTP API](../api-clients.md)
+This page is generated from the OpenAPI document that every host serves at ` + "`/v1/openapi.json`" + `. See [HTTP API](../operate/api.md)
 for authentication and examples.
 
 Each route names the least role that it requires. *view* needs any token, except from the host itself if the daemon runs

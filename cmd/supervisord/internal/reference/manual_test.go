@@ -172,16 +172,15 @@ func TestDocsNamedTestsExist(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"docs/internals/guarantees.md", "docs/details/protections.md"} {
-		promised, _, _ := strings.Cut(pages[filepath.Join(root, name)], "\n## Not guaranteed")
-		promises := bullet.FindAllString(promised, -1)
-		if len(promises) == 0 {
-			t.Errorf("%s lists no guarantees", name)
-		}
-		for _, p := range promises {
-			if !testMention.MatchString(p) {
-				t.Errorf("%s: this guarantee names no test: %s", name, p)
-			}
+	const name = "docs/internals/guarantees.md"
+	promised, _, _ := strings.Cut(pages[filepath.Join(root, name)], "\n## Not guaranteed")
+	promises := bullet.FindAllString(promised, -1)
+	if len(promises) == 0 {
+		t.Errorf("%s lists no guarantees", name)
+	}
+	for _, p := range promises {
+		if !testMention.MatchString(p) {
+			t.Errorf("%s: this guarantee names no test: %s", name, p)
 		}
 	}
 }

@@ -40,8 +40,9 @@ is 1. After --canary, run "supervisord promote" or "supervisord abort".
 --build builds the images of all services with a build key on this machine. With
 --url or --context, it also uploads the layers that the host lacks.
 
-See docs/deploys.md for rollouts, paused releases, canaries and images,
-docs/migrations.md for --rehearse, and docs/compose.md for variables and files.`
+See docs/deploy/releases.md for rollouts, paused releases, canaries and images,
+docs/data/migrations.md for --rehearse, and docs/deploy/compose.md for variables
+and files.`
 
 // deployFlags are the flags of deploy and up.
 type deployFlags struct {

@@ -40,7 +40,7 @@ and, among those, the highest entry.
 All other hosts then count as lost, even if they survived. They must never
 return with their old state: remove them with "supervisord hosts remove HOST", delete
 their state directory, and join them again. If a survivor has data, first read
-"Most hosts are lost" in docs/disaster-recovery.md.`,
+"Most hosts are lost" in docs/data/disaster-recovery.md.`,
 		Example: `  supervisord recover   # on each surviving host, to compare their Raft logs`,
 		Args:    cli.Want(),
 	}
@@ -77,7 +77,7 @@ func printRecovered(s console.Screen, r membership.Recovered) {
 	s.Printf("Start the daemon: systemctl start supervisord\n")
 	if len(r.Lost) > 0 {
 		s.Printf("All other hosts now count as lost, even if they survived.\n")
-		s.Printf("To keep a survivor's data, first read \"Most hosts are lost\" in docs/disaster-recovery.md.\n")
+		s.Printf("To keep a survivor's data, first read \"Most hosts are lost\" in docs/data/disaster-recovery.md.\n")
 	}
 	for _, name := range r.Lost {
 		s.Printf("Then: supervisord hosts remove %s\n", name)
