@@ -10,7 +10,6 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/replica"
 	"github.com/supervisord/supervisord/internal/ingress/files"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
@@ -83,7 +82,7 @@ func (n *Node) linkReporter(p Parts) follow.Step {
 			return s.Database == nil
 		})
 		h, registered := c.Hosts.Get(p.Self.Name)
-		if !registered || slices.Equal(h.BrokenLinks, broken) || !c.Supports(stateformat.ImageFiles) {
+		if !registered || slices.Equal(h.BrokenLinks, broken) {
 			return
 		}
 		if err := n.Cluster.Propose(ctx, state.ReportLinks{Host: h.Name, Broken: broken}); err != nil && ctx.Err() == nil {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -141,7 +140,7 @@ func drainHost(r *http.Request, v view, name string) (state.Command, error) {
 		case v.InPool(h.Name) && !v.InPool(name):
 			// A pool host cannot run every service.
 		case stands == api.HostReady:
-			return state.DrainHost{Name: name, Permanent: permanent && v.Supports(stateformat.Maintenance)}, nil
+			return state.DrainHost{Name: name, Permanent: permanent}, nil
 		default:
 			others = append(others, h.Name+" is "+stands)
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -30,7 +29,7 @@ func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) 
 		}
 	}
 	for _, e := range slices.Backward(c.EventsAfter(0)) {
-		p, saved := savedLogOf(c, e)
+		p, saved := savedLogOf(e)
 		host, known := c.Hosts.Get(e.Host)
 		// A pool host hands its logs over before it leaves.
 		available := (known && !host.IsLost()) || (!known && c.OwnsMachine(e.Host))
@@ -54,12 +53,12 @@ func savedLogs(c state.Cluster, service string, since time.Time) (parts []part) 
 }
 
 // savedLogOf returns the saved log of an event's instance, if the event leads to its removal.
-func savedLogOf(c state.Cluster, e state.Event) (part, bool) {
+func savedLogOf(e state.Event) (part, bool) {
 	switch e.Kind {
 	case state.EventInstanceFailed:
-		return failedLog(e.Instance, e.Host), c.Supports(stateformat.Names)
+		return failedLog(e.Instance, e.Host), true
 	case state.EventInstanceGone, state.EventInstanceKilled, state.EventInstanceParked, state.EventInstanceExited:
-		return part{name: e.Instance, log: api.LogQuery{Stopped: e.Instance, Host: e.Host}}, c.Supports(stateformat.Capacity)
+		return part{name: e.Instance, log: api.LogQuery{Stopped: e.Instance, Host: e.Host}}, true
 	}
 	return part{}, false
 }

@@ -48,8 +48,7 @@ func (s *server) maintain(r *http.Request) (any, error) {
 		plan.Waiting = why
 		return plan, nil
 	}
-	// A host with an earlier version reports no boot, and the error of the proposal explains that better.
-	if why != "" && c.CanPropose(start) == nil {
+	if why != "" {
 		return nil, &api.Error{Status: http.StatusConflict, Message: "the maintenance cannot start: " + why, Hint: "run supervisord status"}
 	}
 	return s.changeMaintenance(r, start, func(m state.Maintenance) bool { return m.ID != last.ID })

@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/session"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -59,8 +58,6 @@ func hostForOnce(c state.Cluster, o session.Once, local string) (string, error) 
 		return "", &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("host %q is not part of the cluster", name), Hint: "run supervisord hosts"}
 	case h.IsLost():
 		return conflict("run supervisord status", "host %s is lost", name)
-	case name != local && h.Format < stateformat.Names:
-		return conflict("upgrade it", "host %s runs %s, which cannot run one-off containers", name, h.Version)
 	}
 	return name, nil
 }

@@ -8,11 +8,9 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
-// Access holds the API's credentials and audit trail. It requires stateformat.Sealed.
+// Access holds the API's credentials and audit trail.
 type Access struct {
 	// Tokens holds the API tokens by name.
 	Tokens Table[APIToken] `json:"tokens,omitzero"`
@@ -48,7 +46,7 @@ const (
 )
 
 // APIRehearse may only rehearse the migrations of other images, and gets no container output.
-// APIDeploy includes it. It requires stateformat.Migrations.
+// APIDeploy includes it.
 const APIRehearse APIRole = "rehearse"
 
 // APIToken is a named credential for the HTTP API.
@@ -60,8 +58,8 @@ type APIToken struct {
 	By      string    `json:"by,omitempty"`
 	Created time.Time `json:"created"`
 	Expires time.Time `json:"expires"`
-	// Projects limits the token to the side projects that match one of these comma-separated
-	// patterns. It is empty for a token of the entire cluster, and requires stateformat.HostPool.
+	// Projects limits the token to the side projects that match one of these comma-separated patterns. It
+	// is empty for a token of the entire cluster.
 	Projects string `json:"projects,omitempty"`
 }
 
@@ -91,16 +89,6 @@ type AddAPIToken struct {
 	By   string        `json:"by,omitempty"`
 	// Projects is as in APIToken.
 	Projects string `json:"projects,omitempty"`
-}
-
-func (cmd AddAPIToken) format() int {
-	if cmd.Role == APIRehearse {
-		return stateformat.Migrations
-	}
-	if cmd.Projects != "" {
-		return stateformat.HostPool
-	}
-	return stateformat.Sealed
 }
 
 // Validate returns an error if the command is invalid in any state.

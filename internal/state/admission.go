@@ -3,8 +3,6 @@ package state
 import (
 	"slices"
 	"time"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Authority is the PEM-encoded CA that issues the hosts' certificates. Its key
@@ -38,7 +36,7 @@ type Token struct {
 	// unlimited. Servers lists those that have joined.
 	Hosts   int      `json:"hosts,omitempty"`
 	Servers []string `json:"servers,omitempty"`
-	// Machine is the only host name that the token admits, if it is set. It requires stateformat.HostPool.
+	// Machine is the only host name that the token admits, if it is set.
 	Machine string `json:"machine,omitempty"`
 }
 
@@ -88,8 +86,7 @@ type AddToken struct {
 	ID      string    `json:"id"`
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires"`
-	// Hosts is the number of hosts that may join with the token, or 0 for
-	// unlimited. A non-zero value requires stateformat.Operations.
+	// Hosts is the number of hosts that may join with the token, or 0 for unlimited.
 	Hosts int `json:"hosts,omitempty"`
 }
 
@@ -105,8 +102,7 @@ type Admit struct {
 	Token  string `json:"token"`
 	Server string `json:"server"`
 	Host   string `json:"host"`
-	// Serial and Expires are the certificate's serial number and expiry. They
-	// require stateformat.Operations.
+	// Serial and Expires are the certificate's serial number and expiry.
 	Serial  string    `json:"serial,omitempty"`
 	Expires time.Time `json:"expires,omitzero"`
 }
@@ -274,18 +270,6 @@ func (cmd RevokeHostCertificate) apply(ch *change) error {
 	certificates{ch}.revoke(c)
 	ch.Denied = ch.Denied.Put(c.Server, Denial{Server: c.Server, Host: c.Host, At: ch.now})
 	return nil
-}
-
-func (cmd AddToken) format() int { return operationsFormatIf(cmd.Hosts != 0) }
-
-func (cmd Admit) format() int { return operationsFormatIf(cmd.Serial != "") }
-
-// operationsFormatIf returns the format of a command that may use a field of stateformat.Operations.
-func operationsFormatIf(usesField bool) int {
-	if usesField {
-		return stateformat.Operations
-	}
-	return stateformat.Initial
 }
 
 func (cmd RevokeToken) apply(ch *change) error {

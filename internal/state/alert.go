@@ -24,10 +24,9 @@ type Alert struct {
 	Hint    string `json:"hint,omitempty"`
 	// Event is the sequence number of the event that raised the alert.
 	Event uint64 `json:"event,omitempty"`
-	// Cause is the ID of the problem that explains this one. It requires stateformat.Sealed.
+	// Cause is the ID of the problem that explains this one.
 	Cause string `json:"cause,omitempty"`
-	// FirstStart is set if a service is down only because its first instances are still
-	// starting. It requires stateformat.Sealed.
+	// FirstStart is set if a service is down only because its first instances are still starting.
 	FirstStart bool `json:"first_start,omitempty"`
 	// Project is the side project that the problem belongs to, if any.
 	Project string `json:"project,omitempty"`
@@ -97,7 +96,7 @@ type Notify struct {
 	HeartbeatFile  string              `json:"heartbeat_file,omitempty"`
 	HeartbeatEvery time.Duration       `json:"heartbeat_every,omitempty"`
 	Receivers      map[string]Receiver `json:"receivers,omitempty"`
-	// UIURL is the base URL of the web UI, for links. It requires stateformat.Sealed.
+	// UIURL is the base URL of the web UI, for links.
 	UIURL string `json:"ui_url,omitempty"`
 }
 
@@ -177,7 +176,7 @@ type RaiseAlert struct {
 type ClearAlert struct {
 	Key     string `json:"key"`
 	Subject string `json:"subject"`
-	// Ended is when the problem was last observed. It requires stateformat.Sealed.
+	// Ended is when the problem was last observed.
 	Ended time.Time `json:"ended,omitzero"`
 }
 

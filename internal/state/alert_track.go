@@ -1,10 +1,6 @@
 package state
 
-import (
-	"time"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
-)
+import "time"
 
 // Onset is the start of a problem that has not lasted long enough to be raised. It is
 // replicated so that a change of leader does not restart the wait.
@@ -59,21 +55,4 @@ func (cmd UpdateAlert) apply(ch *change) error {
 	}
 	ch.Alerts = ch.Alerts.Put(a.ID(), a)
 	return nil
-}
-
-func (cmd RaiseAlert) format() int {
-	if cmd.Alert.Project != "" {
-		return stateformat.HostPool
-	}
-	if cmd.Alert.Cause != "" || cmd.Alert.FirstStart {
-		return stateformat.Sealed
-	}
-	return stateformat.Operations
-}
-
-func (cmd ClearAlert) format() int {
-	if !cmd.Ended.IsZero() {
-		return stateformat.Sealed
-	}
-	return stateformat.Operations
 }

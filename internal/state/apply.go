@@ -57,8 +57,7 @@ func Apply(c Cluster, index uint64, p Proposal) (Cluster, []error) {
 // cluster time.
 const MaxSkew = 5 * time.Second
 
-// CorrectTime adjusts the cluster time, which otherwise only advances. It
-// requires stateformat.Files.
+// CorrectTime adjusts the cluster time, which otherwise only advances.
 type CorrectTime struct {
 	// By is the adjustment, negative to set the time back.
 	By time.Duration `json:"by"`

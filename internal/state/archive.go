@@ -28,15 +28,6 @@ func (s Spec) ContinuousOf(service string) *Continuous {
 	return nil
 }
 
-func (s Spec) backsUpContinuously() bool {
-	for name := range s.Services {
-		if s.ContinuousOf(name) != nil {
-			return true
-		}
-	}
-	return false
-}
-
 // LSN is a byte position in PostgreSQL's write-ahead log (WAL).
 type LSN uint64
 
@@ -76,23 +67,22 @@ type ArchiveServer struct {
 type Chain struct {
 	ID     string      `json:"id"`
 	Source ChainSource `json:"source"`
-	// Timelines follow the timeline of Source, from oldest to newest. They require stateformat.Stages.
+	// Timelines follow the timeline of Source, from oldest to newest.
 	Timelines []Timeline `json:"timelines,omitempty"`
 	// Receiver is the host that streams and uploads the WAL.
 	Receiver string `json:"receiver"`
 	// Signer is the public key that verifies the chain's files.
 	Signer string    `json:"signer"`
 	Began  time.Time `json:"began"`
-	// Store and Recipients are the store and the age public keys that the chain was started with.
-	// Follows is the BackupIndex of the newest backup whose data the chain has overtaken. They
-	// require stateformat.DataFacts.
+	// Store and Recipients are the store and the age public keys that the chain was started with. Follows
+	// is the BackupIndex of the newest backup whose data the chain has overtaken.
 	Store      string   `json:"store,omitempty"`
 	Recipients []string `json:"recipients,omitempty"`
 	Follows    uint64   `json:"follows,omitempty"`
 	// Closed is zero while the chain has a replication slot.
 	Closed time.Time `json:"closed,omitzero"`
-	// Forked means that another copy of the state has continued the chain. Its files are never
-	// changed or deleted again. It requires stateformat.Stages.
+	// Forked means that another copy of the state has continued the chain. Its files are never changed or
+	// deleted again.
 	Forked bool `json:"forked,omitempty"`
 	// Copies has one entry for each target. The targets are all buckets, or all
 	// directories on Receiver.
@@ -151,7 +141,7 @@ type BaseBackup struct {
 	// needs. Expired means that its files are being removed.
 	Damaged bool `json:"damaged,omitempty"`
 	Expired bool `json:"expired,omitempty"`
-	// Absent means that no target lists the backup, or that it is in a former store. It requires stateformat.DataFacts.
+	// Absent means that no target lists the backup, or that it is in a former store.
 	Absent bool `json:"absent,omitempty"`
 }
 
@@ -161,7 +151,7 @@ type WALGap struct {
 	To   LSN `json:"to"`
 	// After is the time of the last transaction before the gap.
 	After time.Time `json:"after,omitzero"`
-	// Absent means that the gap ends if the targets list its files again. It requires stateformat.DataFacts.
+	// Absent means that the gap ends if the targets list its files again.
 	Absent bool `json:"absent,omitempty"`
 }
 

@@ -16,8 +16,6 @@ const (
 	EventBaseBackup EventKind = "base_backup_done"
 )
 
-// The commands in this file require stateformat.Sealed.
-
 // ReportArchiveServer records the status of a database server. Only the host with the
 // service's data may report it.
 type ReportArchiveServer struct {

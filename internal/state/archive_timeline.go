@@ -34,7 +34,7 @@ func (h Chain) TimelineEnd(id uint32) LSN {
 	return ^LSN(0)
 }
 
-// ContinueChain continues a chain on the promoted standby on Host. It requires stateformat.Stages.
+// ContinueChain continues a chain on the promoted standby on Host.
 type ContinueChain struct {
 	Service string `json:"service"`
 	Host    string `json:"host"`

@@ -37,15 +37,15 @@ type Backup struct {
 	BeforeDeploy bool `json:"before_deploy,omitempty"`
 	// Unscheduled turns off the daily backup, and NotBeforeDeploy the backup before migrations. They
 	// require stateformat.SafeDefaults.
-	Unscheduled     bool `json:"unscheduled,omitempty"`
-	NotBeforeDeploy bool `json:"not_before_deploy,omitempty"`
+	Unscheduled     bool `json:"unscheduled,omitempty" since:"23"`
+	NotBeforeDeploy bool `json:"not_before_deploy,omitempty" since:"23"`
 	// LowPriority runs the backup at a lower priority than everything else on
 	// the host.
 	LowPriority bool `json:"low_priority,omitempty"`
 	// MaxDrop is the fraction of rows or size that a backup may lose compared with
 	// the previous one before pruning is paused. Zero means DefaultMaxDrop.
 	MaxDrop float64 `json:"max_drop,omitempty"`
-	// Continuous enables point-in-time recovery. It requires stateformat.Sealed.
+	// Continuous enables point-in-time recovery.
 	Continuous *Continuous `json:"continuous,omitempty"`
 }
 
@@ -72,13 +72,6 @@ type BackupSettings struct {
 	NoEnvironment bool `json:"-"`
 }
 
-// backupsNeedLifecycleFormat reports whether the spec has backup settings that older
-// versions would drop.
-func (s Spec) backupsNeedLifecycleFormat() bool {
-	return s.Backup.S3VirtualHosted || s.Backup.S3RoleEndpoint != "" || s.Backup.StallTimeout != 0 ||
-		slices.ContainsFunc(s.BackedUp(), func(name string) bool { return s.BackupOf(name).MaxDrop != 0 })
-}
-
 // BackupRecord describes an existing backup.
 type BackupRecord struct {
 	ID      string `json:"id"`
@@ -102,11 +95,9 @@ type BackupRecord struct {
 	Encrypted bool              `json:"encrypted,omitempty"`
 	// Store is the store whose buckets the backup was written to. Absent maps each target that had the
 	// backup, but does not now, to the former store that has that copy, or to "" if the copy is missing.
-	// Both require stateformat.DataFacts.
 	Store  string            `json:"store,omitempty"`
 	Absent map[string]string `json:"absent,omitempty"`
-	// Proof distinguishes this backup from anything else that a target may hold
-	// under its name. It requires stateformat.Operations.
+	// Proof distinguishes this backup from anything else that a target may hold under its name.
 	Proof backup.Proof `json:"proof,omitzero"`
 	// Signer is the public key that verifies the manifest's signature.
 	Signer string `json:"signer,omitempty"`
@@ -121,7 +112,7 @@ type BackupRecord struct {
 	// ByDefault is set if neither an operator nor a key has requested the backup, so it expires even
 	// without x-backup.keep. It requires stateformat.SafeDefaults.
 	ByDefault bool `json:"by_default,omitempty"`
-	// Data is nil if the backup's revision and migrations are unknown. It requires stateformat.Avoidance.
+	// Data is nil if the backup's revision and migrations are unknown.
 	Data *BackupData `json:"data,omitempty"`
 	// Verified is when the backup last passed a restore test, or zero, and
 	// RestoreTestSeconds is how long that took. Damaged is the damage that a later
@@ -129,10 +120,10 @@ type BackupRecord struct {
 	Verified           time.Time `json:"verified,omitzero"`
 	RestoreTestSeconds float64   `json:"drill_seconds,omitempty"`
 	Damaged            string    `json:"damaged,omitempty"`
-	// Unrestorable is the reason why the server, as configured when the backup was
-	// taken, could not restore it in place (stateformat.Lifecycle).
+	// Unrestorable is the reason why the server, as configured when the backup was taken, could not
+	// restore it in place.
 	Unrestorable string `json:"unrestorable,omitempty"`
-	// Drop is set if the backup is much smaller than the previous one (stateformat.Lifecycle).
+	// Drop is set if the backup is much smaller than the previous one.
 	Drop *BackupDrop `json:"drop,omitempty"`
 }
 
@@ -166,7 +157,7 @@ type BackupLine struct {
 	// started, or zero for never.
 	Next       time.Time `json:"next,omitzero"`
 	VerifyNext time.Time `json:"verify_next,omitzero"`
-	// Wanted is the reason why a backup is due outside the schedule. It requires stateformat.DataFacts.
+	// Wanted is the reason why a backup is due outside the schedule.
 	Wanted string `json:"wanted,omitempty"`
 	// Owed is the result of Cluster.OwedBackup. It requires stateformat.SafeDefaults.
 	Owed uint64 `json:"owed,omitempty"`

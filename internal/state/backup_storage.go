@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The backup engines that are not database engines. They require stateformat.Sealed.
+// The backup engines that are not database engines.
 const (
 	// EngineFiles archives the files of a service's volumes and directories.
 	EngineFiles = "files"
@@ -64,10 +64,6 @@ func (b *Backup) OfDatabase() bool { return b != nil && !b.OfFiles() }
 // SwapsStorage reports whether a restore replaces the service's storage, as opposed to
 // databases in its running server. It is false for a nil Backup.
 func (b *Backup) SwapsStorage() bool { return b != nil && IsStorageEngine(b.Engine) }
-
-func (s Spec) backsUpStorage() bool {
-	return slices.ContainsFunc(s.BackedUp(), func(name string) bool { return s.BackupOf(name).SwapsStorage() })
-}
 
 // Contains reports whether m is the same volume or directory as inner, or a parent
 // directory of it.

@@ -12,9 +12,9 @@ import (
 	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
-// A bucket's URL does not identify its server, and files can vanish from a target. A copy that
-// the active settings do not reach is absent: no restore relies on it, but only an operator
-// removes its record, because the files may return. Everything here requires stateformat.DataFacts.
+// A bucket's URL does not identify its server, and files can vanish from a target. A copy that the
+// active settings do not reach is absent: no restore relies on it, but only an operator removes its
+// record, because the files may return.
 
 // Store identifies the server that has the buckets.
 func (s BackupSettings) Store() string {
@@ -189,9 +189,6 @@ func (c Cluster) storeWarnings(old Spec) (warnings []string) {
 				old.Backup.Store(), c.Spec.Backup.Store())
 		}
 		next := "a new backup starts now"
-		if !c.Supports(stateformat.DataFacts) {
-			next = "run supervisord backup now " + name
-		}
 		warnings = append(warnings, fmt.Sprintf("%s: %s has changed, so %s; %s", name, setting, effect, next))
 	}
 	return warnings

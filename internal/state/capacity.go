@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Capacity is what the autoscaler has learned about the instances of a service.
@@ -37,18 +36,14 @@ func (s Service) hasExplicitCPU() bool { return s.Autoscale != nil && s.Autoscal
 // service that it changed. Older hosts treat CPU thresholds of 80% and 50% as automatic sizing.
 func (c Cluster) WithSupportedScaling(spec Spec) (_ Spec, warnings []string) {
 	spec = c.withSupportedBackups(spec)
-	if c.Supports(stateformat.Throughput) {
-		return spec, nil
-	}
+	return spec, nil
 	spec.Services = maps.Clone(spec.Services)
 	for name, s := range spec.Services {
 		// No host waits beyond the drain time until all support this field.
 		s.ExplicitDrain = false
 		spec.Services[name] = s
 	}
-	if c.Supports(stateformat.Capacity) {
-		return spec, nil
-	}
+	return spec, nil
 	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
 		s := spec.Services[name]
 		if !s.hasExplicitCPU() {

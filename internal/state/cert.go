@@ -84,7 +84,7 @@ type CertOrder struct {
 	Next time.Time `json:"next,omitzero"`
 	// Demanded reports whether an operator has requested an immediate order.
 	Demanded bool `json:"demanded,omitempty"`
-	// Limited reports whether the last failure was a rate limit of the CA. It requires stateformat.Maintenance.
+	// Limited reports whether the last failure was a rate limit of the CA.
 	Limited bool `json:"limited,omitempty"`
 }
 
@@ -115,15 +115,8 @@ type FailCertOrder struct {
 	Unreachable bool `json:"unreachable,omitempty"`
 	// Limited means that the CA rate-limited the order.
 	Limited bool `json:"limited,omitempty"`
-	// RetryAt is the end of the rate limit, if the CA has reported it. It requires stateformat.Maintenance.
+	// RetryAt is the end of the rate limit, if the CA has reported it.
 	RetryAt time.Time `json:"retry_at,omitzero"`
-}
-
-func (cmd FailCertOrder) format() int {
-	if cmd.RetryAt.IsZero() {
-		return stateformat.Initial
-	}
-	return stateformat.Maintenance
 }
 
 // KeepCertificate activates a certificate. If Fence is set, it is rejected if

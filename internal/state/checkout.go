@@ -1,10 +1,6 @@
 package state
 
-import (
-	"slices"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
-)
+import "slices"
 
 // Checkout describes the directory that a client deploys from.
 type Checkout struct {
@@ -113,7 +109,7 @@ func (c Cluster) contents() map[string][]byte {
 // OmitKnown returns a command without the contents of the files that the cluster already stores.
 func (c Cluster) OmitKnown(cmd Command) Command {
 	omit := func(s Spec, base uint64) Spec {
-		if base != c.Spec.Revision || !c.Supports(stateformat.Checkouts) {
+		if base != c.Spec.Revision {
 			return s
 		}
 		known := c.contents()

@@ -35,10 +35,9 @@ type Cluster struct {
 	// Homes records the hosts that hold the data of stateful services.
 	Homes  Table[Home]  `json:"homes"`
 	Events Table[Event] `json:"events"`
-	// Storage holds the volumes and directories that services use or have used, by
-	// Storage.Key. It requires stateformat.Lifecycle.
+	// Storage holds the volumes and directories that services use or have used, by Storage.Key.
 	Storage Table[Storage] `json:"storage,omitzero"`
-	// Pairs holds the primaries and standbys of databases, by service. It requires stateformat.Sealed.
+	// Pairs holds the primaries and standbys of databases, by service.
 	Pairs Table[Pair] `json:"pairs,omitzero"`
 	// Authority is the CA for the hosts' certificates, and is zero until the
 	// cluster is opened to other hosts. Tokens holds the join tokens by ID.
@@ -56,8 +55,7 @@ type Cluster struct {
 	// Rollout is the rollout in progress.
 	Releases Table[Release] `json:"releases,omitzero"`
 	Rollout  Rollout        `json:"rollout,omitzero"`
-	// Progress holds the stage of each service that a release or restart is updating. It
-	// requires stateformat.Stages.
+	// Progress holds the stage of each service that a release or restart is updating.
 	Progress Table[Progress] `json:"progress,omitzero"`
 	// Retired lists the images used only by releases that are no longer
 	// retained, oldest first. Every host removes its copies.
@@ -70,7 +68,7 @@ type Cluster struct {
 	// Adoptions holds the adoption decisions for unmanaged containers, keyed by
 	// service.
 	Adoptions Table[ServiceAdoption] `json:"takeovers,omitzero"`
-	// Publication is the status of the public address. It requires stateformat.Sealed.
+	// Publication is the status of the public address.
 	Publication Publication `json:"publication,omitzero"`
 	// SealKey is the ID of the active sealing key, or empty if there is none
 	// yet.
@@ -85,9 +83,9 @@ type Cluster struct {
 	CertOrderTimes []time.Time        `json:"cert_order_times,omitempty"`
 	Blobs          Table[Blob]        `json:"blobs,omitzero"`
 	Locks          Table[Lock]        `json:"locks,omitzero"`
-	// SideOrders lists the last week's orders that have not failed, oldest first. It requires stateformat.Maintenance.
+	// SideOrders lists the last week's orders that have not failed, oldest first.
 	SideOrders []SideOrder `json:"side_orders,omitempty"`
-	// Domains holds the customers' hostnames by name. Like DomainList, it requires stateformat.Migrations.
+	// Domains holds the customers' hostnames by name.
 	Domains    Table[Domain] `json:"domains,omitzero"`
 	DomainList DomainList    `json:"domain_list,omitzero"`
 	// Backups holds the existing backups by BackupKey, and BackupLines holds
@@ -97,20 +95,20 @@ type Cluster struct {
 	BackupLines Table[BackupLine]   `json:"backup_lines,omitzero"`
 	Tasks       Table[Task]         `json:"tasks,omitzero"`
 	TaskResults Table[TaskResult]   `json:"task_results,omitzero"`
-	// DataHistories holds the migrations of the live data by service. It requires stateformat.Avoidance.
+	// DataHistories holds the migrations of the live data by service.
 	DataHistories Table[DataHistory] `json:"data_histories,omitzero"`
-	// Archives holds the continuous backups by service. It requires stateformat.Sealed.
+	// Archives holds the continuous backups by service.
 	Archives Table[Archive] `json:"archives,omitzero"`
-	// Pruning holds the delays of deletions by service. It requires stateformat.Stages.
+	// Pruning holds the delays of deletions by service.
 	Pruning Table[Pruning] `json:"pruning,omitzero"`
-	// Ledgers holds the backups that this state has started, by service. It requires stateformat.Stages.
+	// Ledgers holds the backups that this state has started, by service.
 	Ledgers Table[Ledger] `json:"ledgers,omitzero"`
-	// Rebuild is the rebuild in progress. It requires stateformat.Checkouts.
+	// Rebuild is the rebuild in progress.
 	Rebuild Rebuild `json:"rebuild,omitzero"`
-	// Machines holds the machines of the host pool by name. Machines and Pool require stateformat.HostPool.
+	// Machines holds the machines of the host pool by name.
 	Machines Table[Machine] `json:"machines,omitzero"`
 	Pool     PoolStatus     `json:"pool,omitzero"`
-	// Maintenance is the current or last round of maintenance. It requires stateformat.Maintenance.
+	// Maintenance is the current or last round of maintenance.
 	Maintenance Maintenance `json:"maintenance,omitzero"`
 	// LastEvent is the sequence number of the newest event.
 	LastEvent uint64 `json:"last_event"`
@@ -121,8 +119,7 @@ type Cluster struct {
 	Deliveries Table[Delivery] `json:"deliveries,omitzero"`
 	// Onsets holds the start times of problems that are not raised yet, by ID.
 	Onsets Table[Onset] `json:"onsets,omitzero"`
-	// Projects holds the side projects by name, and ProjectChanges counts the changes of their
-	// specs. They require stateformat.HostPool.
+	// Projects holds the side projects by name, and ProjectChanges counts the changes of their specs.
 	Projects       Table[Project] `json:"projects,omitzero"`
 	ProjectChanges uint64         `json:"project_changes,omitempty"`
 
@@ -147,14 +144,14 @@ type Scale struct {
 	// Decision is the decision that set Desired. It is zero if the spec or an
 	// operator set it.
 	Decision autoscale.Decision `json:"decision,omitzero"`
-	// Capacity is the confirmed capacity of an instance. It requires stateformat.Capacity.
+	// Capacity is the confirmed capacity of an instance.
 	Capacity Capacity `json:"capacity,omitzero"`
-	// Kills counts the recent kills for running out of memory. It requires stateformat.Avoidance.
+	// Kills counts the recent kills for running out of memory.
 	Kills autoscale.Kills `json:"kills,omitzero"`
-	// Asleep makes Wanted return 0, and Sleep describes its last change. They require stateformat.HostPool.
+	// Asleep makes Wanted return 0, and Sleep describes its last change.
 	Asleep bool  `json:"asleep,omitempty"`
 	Sleep  Sleep `json:"sleep,omitzero"`
-	// Rewind is set while the service's data has gone back in time. It requires stateformat.Avoidance.
+	// Rewind is set while the service's data has gone back in time.
 	Rewind Rewind `json:"rewind,omitzero"`
 }
 
@@ -170,8 +167,8 @@ type FailureStreak struct {
 	Host   string `json:"host,omitempty"`
 	// Fault classifies Reason; see LastFault.
 	Fault Fault `json:"fault,omitempty"`
-	// Unstartable is the hash of an earlier definition whose container could not be
-	// started, if that was the last failure. It requires stateformat.Stages.
+	// Unstartable is the hash of an earlier definition whose container could not be started, if that was
+	// the last failure.
 	Unstartable string `json:"unstartable,omitempty"`
 	// TakenSlots lists the slots whose names are used by unmanaged containers.
 	TakenSlots []int `json:"taken_slots,omitempty"`
@@ -257,7 +254,7 @@ type Instance struct {
 	// Address stays empty without an ingress.
 	Container string `json:"container,omitempty"`
 	Address   string `json:"address,omitempty"`
-	// Owner is the ID of the instance whose network namespace a sidecar shares. It requires stateformat.Capacity.
+	// Owner is the ID of the instance whose network namespace a sidecar shares.
 	Owner string `json:"owner,omitempty"`
 	// Adopted is set if another tool created the container; see Adoption.
 	Adopted Adoption `json:"adopted,omitzero"`
@@ -274,28 +271,27 @@ type Instance struct {
 	// Slow reports whether the instance is unhealthy because its check times
 	// out.
 	Slow bool `json:"slow,omitempty"`
-	// Avoided is the reason that nginx avoids a ready instance, or "". It requires stateformat.Avoidance.
+	// Avoided is the reason that nginx avoids a ready instance, or "".
 	Avoided Symptom `json:"avoided,omitempty"`
-	// SlowStart is the health check result of an instance that is still
-	// starting after its start timeout. It requires stateformat.Lifecycle.
+	// SlowStart is the health check result of an instance that is still starting after its start timeout.
 	SlowStart string `json:"slow_start,omitempty"`
 	// Misconfigured is as in ReportSlowStart.
 	Misconfigured bool `json:"misconfigured,omitempty"`
-	// Killed reports whether the instance was killed while stopping. It requires stateformat.Lifecycle.
+	// Killed reports whether the instance was killed while stopping.
 	Killed bool `json:"killed,omitempty"`
-	// Exited reports whether the instance is draining because it has exited cleanly. It requires stateformat.Work.
+	// Exited reports whether the instance is draining because it has exited cleanly.
 	Exited bool `json:"exited,omitempty"`
 	// PostStartDone and PreStopDone are set by FinishHooks.
 	PostStartDone bool `json:"post_start_done,omitempty"`
 	PreStopDone   bool `json:"pre_stop_done,omitempty"`
 	// Reusable is set on a healthy instance that has failed because its host was lost; see
-	// Cluster.MayReuse. It requires stateformat.DataFacts.
+	// Cluster.MayReuse.
 	Reusable bool `json:"reusable,omitempty"`
 	// Reserve is set on a draining instance that keeps running until the verdict on the release that replaces
-	// it. Reinstated is set once it serves again. Both require stateformat.Avoidance.
+	// it. Reinstated is set once it serves again.
 	Reserve    bool `json:"reserve,omitempty"`
 	Reinstated bool `json:"reinstated,omitempty"`
-	// AfterJobs is set during an optional drain, which waits for the declared jobs. It requires stateformat.Avoidance.
+	// AfterJobs is set during an optional drain, which waits for the declared jobs.
 	AfterJobs bool `json:"after_jobs,omitempty"`
 	// Resizing is set while the instance's limits are being changed to those of
 	// its definition, and ResizedAt is when that last happened. ResizeError is

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // ErrRefused is wrapped by every error from Apply. It means that the command
@@ -66,8 +65,7 @@ type SetSpec struct {
 	// By describes who made the change. Only if it is set does the spec become
 	// a release that is rolled out and can be rolled back to.
 	By string `json:"by,omitempty"`
-	// Confirm lists the services that may leave their storage behind. A host without
-	// stateformat.Lifecycle has no storage records and ignores it.
+	// Confirm lists the services that may leave their storage behind.
 	Confirm *Confirmation `json:"confirm,omitempty"`
 	// BackedUp reports that the backups required before a release were taken or waived, so
 	// that the rollout does not take them. A host without stateformat.Stages never takes them.
@@ -111,16 +109,15 @@ type Place struct {
 	// command is rejected if that is no longer current.
 	Revision string `json:"revision"`
 	Why      string `json:"why"`
-	// Spare parks the instance as soon as it is healthy. It requires stateformat.Operations.
+	// Spare parks the instance as soon as it is healthy.
 	Spare bool `json:"spare,omitempty"`
-	// Desired is the desired count that the placement was planned for. The
-	// command is rejected if the count has since dropped. It requires stateformat.Facts.
+	// Desired is the desired count that the placement was planned for. The command is rejected if the
+	// count has since dropped.
 	Desired int `json:"desired,omitempty"`
-	// Fallback means that Revision is the service's Cluster.Fallback instead. It requires
-	// stateformat.Stages.
+	// Fallback means that Revision is the service's Cluster.Fallback instead.
 	Fallback bool `json:"fallback,omitempty"`
-	// Owner is the name of the instance that a sidecar joins. Its ID is unknown if the same
-	// entry places it. It requires stateformat.Capacity.
+	// Owner is the name of the instance that a sidecar joins. Its ID is unknown if the same entry places
+	// it.
 	Owner string `json:"owner,omitempty"`
 }
 
@@ -152,18 +149,16 @@ type Fail struct {
 	// Return means that the container was adopted but did not become ready, and
 	// is returned unchanged.
 	Return bool `json:"return,omitempty"`
-	// Stopped means that the container was stopped manually or along with its
-	// host or Docker, which does not count against the service or its release.
-	// It requires stateformat.Operations.
+	// Stopped means that the container was stopped manually or along with its host or Docker, which does
+	// not count against the service or its release.
 	Stopped bool `json:"stopped,omitempty"`
-	// OutOfMemory means that the kernel killed the container for memory. It requires stateformat.Avoidance.
+	// OutOfMemory means that the kernel killed the container for memory.
 	OutOfMemory bool `json:"out_of_memory,omitempty"`
-	// Phase, if set, is the phase that the instance has failed to complete. The command is rejected
-	// in any other phase, because a report can arrive after a later attempt has succeeded.
-	// It requires stateformat.Migrations.
+	// Phase, if set, is the phase that the instance has failed to complete. The command is rejected in any
+	// other phase, because a report can arrive after a later attempt has succeeded.
 	Phase Phase `json:"phase,omitempty"`
 	// Exited means that the container's process has exited. It requires stateformat.ExactDeploys.
-	Exited bool `json:"exited,omitempty"`
+	Exited bool `json:"exited,omitempty" since:"24"`
 }
 
 // Drain takes an instance out of service. The instance is removed once its
@@ -178,18 +173,15 @@ type Drain struct {
 	// Desired is the desired count that the drain was planned for. The command
 	// is rejected if the count has since risen. Zero disables the check.
 	Desired int `json:"desired,omitempty"`
-	// Park pauses the container after draining instead of removing it. It
-	// requires stateformat.Operations.
+	// Park pauses the container after draining instead of removing it.
 	Park bool `json:"park,omitempty"`
 	// Asleep rejects the command unless the service is asleep: a wake may have overtaken the plan.
-	// It requires stateformat.HostPool.
 	Asleep bool `json:"asleep,omitempty"`
-	// Urgent stops a database even if another operation uses it. It requires stateformat.Avoidance.
+	// Urgent stops a database even if another operation uses it.
 	Urgent bool `json:"urgent,omitempty"`
 	// Reserve holds a ready instance in reserve, until Reinstate or a Drain without Reserve.
-	// It requires stateformat.Avoidance.
 	Reserve bool `json:"reserve,omitempty"`
-	// AfterJobs sets Instance.AfterJobs. It requires stateformat.Avoidance.
+	// AfterJobs sets Instance.AfterJobs.
 	AfterJobs bool `json:"after_jobs,omitempty"`
 }
 
@@ -207,7 +199,7 @@ type ConfirmRoutes struct {
 	Index    uint64            `json:"index"`
 	Rejected map[string]string `json:"rejected,omitempty"`
 	Error    string            `json:"error,omitempty"`
-	// Files replaces Host.Files, unless Error is set. It requires stateformat.ImageFiles.
+	// Files replaces Host.Files, unless Error is set.
 	Files map[string]FilesStatus `json:"files,omitempty"`
 }
 
@@ -221,9 +213,8 @@ type Note struct {
 type Proposal struct {
 	At       time.Time
 	Commands []Command
-	// Corrections is the number of cluster time corrections known to the
-	// proposer. At is ignored if there has been another since. It requires
-	// stateformat.Files.
+	// Corrections is the number of cluster time corrections known to the proposer. At is ignored if there
+	// has been another since.
 	Corrections int
 }
 
@@ -231,8 +222,8 @@ type Proposal struct {
 // and new optional fields do not need a new version.
 const encodingVersion = 1
 
-// checkoutVersion marks a proposal with a spec that requires stateformat.Checkouts. An older daemon must
-// stop there, because it would take omitted contents for empty files.
+// checkoutVersion marks a proposal with a spec, which may omit known contents. A daemon from before
+// stateformat.Checkouts must stop there, because it would take those contents for empty files.
 const checkoutVersion = 2
 
 type envelope struct {
@@ -257,7 +248,7 @@ func Encode(p Proposal) ([]byte, error) {
 			return nil, fmt.Errorf("encode %s: %w", Kind(c), err)
 		}
 		e.Commands = append(e.Commands, item{Kind(c), body})
-		if f, ok := c.(formatted); ok && NeedsSealing(c) && f.format() >= stateformat.Checkouts {
+		if NeedsSealing(c) {
 			e.Version = checkoutVersion
 		}
 	}

@@ -97,7 +97,7 @@ type Mount struct {
 	Copy FileCopy `json:"copy,omitzero"`
 	// Edit identifies the InputFile that replaces the host's file before the container starts, if that is as a
 	// deploy has left it. It requires stateformat.ExactDeploys.
-	Edit string `json:"edit,omitempty"`
+	Edit string `json:"edit,omitempty" since:"24"`
 }
 
 // File is a file written into a container, which comes from neither the image

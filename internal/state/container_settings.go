@@ -1,17 +1,13 @@
 package state
 
 import (
-	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
-// Settings holds the less common container settings of docker create. They
-// require stateformat.Operations; see Spec.format.
+// Settings holds the less common container settings of docker create.
 type Settings struct {
 	Hostname   string `json:"hostname,omitempty"`
 	Domainname string `json:"domainname,omitempty"`
@@ -139,96 +135,3 @@ func (s Spec) siteOf(host string) (*lbconfig.Ingress, bool) {
 	}
 	return nil, false
 }
-
-// format returns the earliest format that supports everything in the spec. An
-// older host would drop unknown fields and create different containers from the
-// same spec.
-func (s Spec) format() int {
-	services := slices.Collect(maps.Values(s.Services))
-	networks := slices.Collect(maps.Values(s.Networks))
-	hasJobTimeout := func(s Service) bool { return s.Job != nil && s.Job.Timeout > 0 }
-	hasFiles := func(s Service) bool { return len(s.Container.Files) > 0 }
-	hasAddressing := func(n Network) bool { return len(n.Pools) > 0 || n.IPAMDriver != "" || n.IPv6 }
-
-	switch {
-	case s.editsWritableFiles():
-		return stateformat.ExactDeploys
-	case s.disablesBackupDefaults():
-		return stateformat.SafeDefaults
-	case slices.ContainsFunc(services, Service.servesImageFiles):
-		return stateformat.ImageFiles
-	case slices.ContainsFunc(services, Service.IsInternal):
-		return stateformat.Calls
-	case len(s.Stays) > 0, slices.ContainsFunc(services, func(s Service) bool { return s.ExplicitDrain }):
-		return stateformat.Throughput
-	case slices.ContainsFunc(services, func(s Service) bool { return s.Ingress != nil && s.Ingress.Timeouts.Queue != 0 }):
-		return stateformat.Avoidance
-	case slices.ContainsFunc(services, func(s Service) bool { return s.Rehearsal != nil || s.Update.LockWait > 0 }):
-		return stateformat.Migrations
-	case slices.ContainsFunc(services, func(s Service) bool { return s.Ingress != nil && s.Ingress.Domains != nil }):
-		return stateformat.Migrations
-	case slices.ContainsFunc(services, Service.hasHooks):
-		return stateformat.Work
-	case s.Previews != nil, s.Maintenance != nil, slices.ContainsFunc(services, Service.ignoresRequests):
-		return stateformat.Maintenance
-	case slices.ContainsFunc(services, func(s Service) bool { return s.Idle > 0 || s.MetricIn() != "" }):
-		return stateformat.HostPool
-	case len(s.TLS.wildcards()) > 0, s.HostPool != nil:
-		return stateformat.HostPool
-	case s.disablesBuffering(), slices.ContainsFunc(services, Service.hasExplicitCPU):
-		return stateformat.Capacity
-	case slices.ContainsFunc(services, func(s Service) bool { return s.SidecarOf() != "" }):
-		return stateformat.Capacity
-	case s.needsCheckoutFormat():
-		return stateformat.Checkouts
-	case s.Inputs != nil, s.addressNeedsSealedFormat(), s.Notify.UIURL != "":
-		return stateformat.Sealed
-	case s.backsUpStorage(), s.hasStandby(), s.backsUpContinuously():
-		return stateformat.Sealed
-	case s.routingNeedsNamesFormat(), s.needsNamesFormat():
-		return stateformat.Names
-	case slices.ContainsFunc(services, hasJobTimeout), s.backupsNeedLifecycleFormat(), s.TLS.needsLifecycleFormat():
-		return stateformat.Lifecycle
-	case s.StatusPage != nil, slices.ContainsFunc(services, hasFiles):
-		return stateformat.Files
-	case slices.ContainsFunc(services, Service.needsOperationsFormat), slices.ContainsFunc(networks, hasAddressing):
-		return stateformat.Operations
-	}
-	return stateformat.Initial
-}
-
-func (s Service) servesImageFiles() bool {
-	return s.Ingress != nil && slices.ContainsFunc(s.Ingress.Files, func(f lbconfig.Files) bool { return f.ImageDir != "" })
-}
-
-func (s Service) needsOperationsFormat() bool {
-	newIngress := s.Ingress != nil && s.Ingress.IsNew()
-	scalesOnService := s.Autoscale != nil && s.Autoscale.OfService()
-	return s.Job != nil || s.OneHost || s.Container.needsOperationsFormat() || newIngress || scalesOnService
-}
-
-func (c Container) needsOperationsFormat() bool {
-	if c.Named != "" || !reflect.ValueOf(c.Settings).IsZero() {
-		return true
-	}
-	for _, m := range c.Mounts {
-		if m.MustExist || m.SELinux != "" || m.Subpath != "" {
-			return true
-		}
-	}
-	for _, a := range c.Networks {
-		if a.IPv4 != "" || a.IPv6 != "" {
-			return true
-		}
-	}
-	return false
-}
-
-func (cmd SetSpec) format() int {
-	if cmd.AcceptErrors {
-		return max(stateformat.Calls, cmd.Spec.format())
-	}
-	return cmd.Spec.format()
-}
-
-func (cmd StartCanary) format() int { return cmd.Spec.format() }

@@ -7,7 +7,7 @@ import (
 )
 
 // The state records which migrations the data of each service has. A backup copies that record, and a
-// restore copies it back. Everything in this file requires stateformat.Avoidance.
+// restore copies it back.
 
 // AppliedMigration is the last definition of a job that has completed on some data.
 type AppliedMigration struct {

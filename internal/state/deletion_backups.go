@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/backup"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Expiry is a backup that the active retention does not retain. It is removed unless it has a hold.
@@ -108,9 +107,8 @@ func (c Cluster) expire(service string, now time.Time, dropped func(Retention) [
 		holdRetained(p.Former, until)
 	}
 	for r := range c.Releases.Values() {
-		// An unfinished release may still be rolled back. Older hosts cannot record a wait.
-		applies := r.Revision == c.Rollout.Good || !c.Supports(stateformat.Stages)
-		if applies && r.Revision >= p.Revision && r.Spec.BackupOf(service) != nil {
+		// An unfinished release may still be rolled back.
+		if r.Revision == c.Rollout.Good && r.Revision >= p.Revision && r.Spec.BackupOf(service) != nil {
 			holdRetained(r.Spec.retentionOf(service), time.Time{})
 		}
 	}

@@ -48,7 +48,7 @@ func (r Retention) widened(other Retention) Retention {
 // covers reports whether r retains every backup that other retains.
 func (r Retention) covers(other Retention) bool { return r.widened(other) == r }
 
-// Pruning records what delays the deletion of a service's backups. It requires stateformat.Stages.
+// Pruning records what delays the deletion of a service's backups.
 type Pruning struct {
 	// Former is the retention from before the change at Shortened. It applies for another day.
 	Former    Retention `json:"former,omitzero"`
@@ -138,24 +138,16 @@ func (ch *change) followCorrection(by time.Duration) {
 	}
 }
 
-// PruneNow ends the waits of a service, so that its expired backups are removed immediately. It
-// requires stateformat.Stages.
+// PruneNow ends the waits of a service, so that its expired backups are removed immediately.
 type PruneNow struct {
 	Service string `json:"service"`
 	// Revision must be active, so that an operator cannot confirm a later change unseen.
 	Revision uint64 `json:"revision"`
 	// GiveUp ends the holds on the backups from before the deploys up to that revision.
 	GiveUp uint64 `json:"give_up,omitempty"`
-	// Absent forgets the files that are missing or in a former store. It requires stateformat.DataFacts.
+	// Absent forgets the files that are missing or in a former store.
 	Absent bool   `json:"absent,omitempty"`
 	By     string `json:"by"`
-}
-
-func (cmd PruneNow) format() int {
-	if cmd.Absent {
-		return stateformat.DataFacts
-	}
-	return stateformat.Stages
 }
 
 func (cmd PruneNow) apply(ch *change) error {
@@ -199,9 +191,6 @@ func (c Cluster) RetentionWarnings(old Spec, now time.Time) (warnings []string) 
 			}
 		}
 		when := "after 24 hours"
-		if !c.Supports(stateformat.Stages) {
-			when = "once all hosts are upgraded"
-		}
 		if n > 0 {
 			warnings = append(warnings, fmt.Sprintf(
 				"%s: the shorter keep removes %d of its backups %s; revert the change to cancel that, or run supervisord backup prune %[1]s to remove them now",

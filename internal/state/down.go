@@ -18,13 +18,6 @@ const (
 	StopOfProject StopScope = "project"
 )
 
-func (cmd StopService) format() int {
-	if cmd.Down {
-		return stateformat.ExactDeploys
-	}
-	return stateformat.Initial
-}
-
 func (cmd StopService) scope(c Cluster) StopScope {
 	switch {
 	case !c.Supports(stateformat.ExactDeploys):

@@ -8,7 +8,7 @@ import (
 
 // ReportExit records that an instance has exited with code 0 after a useful run, as a worker does
 // after its maximum number of jobs. The instance is replaced without a delay, and counts against
-// neither its service nor a release. It requires stateformat.Work.
+// neither its service nor a release.
 type ReportExit struct {
 	ID string `json:"id"`
 	// Uptime is how long the container had run.

@@ -3,7 +3,7 @@ package state
 import "strings"
 
 // Fault classifies a failure for decisions, which must not depend on the wording of its reason.
-// It requires stateformat.HostProofs, and is empty in the reports of earlier formats.
+// It is empty in the reports from before stateformat.HostProofs.
 type Fault string
 
 // The faults.

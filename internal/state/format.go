@@ -3,6 +3,8 @@ package state
 import (
 	"errors"
 	"fmt"
+	"reflect"
+	"strconv"
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/state/stateformat"
@@ -14,48 +16,21 @@ import (
 // new features wait for the last host.
 const Format = stateformat.ExactDeploys
 
-// Formats that other modules can pass to Supports. This module uses the names in package stateformat.
-const (
-	// StageFormat is the format that records the stages of updates, and that can start
-	// instances of the last good revision during a release.
-	StageFormat = stateformat.Stages
-	// CheckoutFormat is the format that stores directories, htpasswd files and the provenance of values
-	// with a revision, and that omits known contents from the Raft log.
-	CheckoutFormat = stateformat.Checkouts
-	// FitnessFormat introduced the limits and the fitness of standbys.
-	FitnessFormat = stateformat.Checkouts
-)
-
 // Supports reports whether every host supports a format. Fields that require
-// the format take effect only then.
+// the format take effect only then. Only code that Apply can reach asks about
+// the formats up to stateformat.Floor, because an old log must replay to the same state.
 func (c Cluster) Supports(format int) bool {
 	for h := range c.Hosts.Values() {
-		if !h.supports(format) {
+		if !h.Supports(format) {
 			return false
 		}
 	}
 	return true
 }
 
-// supports reports whether the host's daemon supports a format. A host that
+// Supports reports whether the host's daemon supports a format. A host that
 // registered no format supports stateformat.Initial.
-func (h Host) supports(format int) bool { return max(1, h.Format) >= format }
-
-// formatted is implemented by commands whose content may require a later format
-// than their kind.
-type formatted interface {
-	// format returns the earliest format that supports all of the command's
-	// content.
-	format() int
-}
-
-// formatOf finds these commands with a type assertion, which would fail silently.
-var _ = []formatted{
-	AddAPIToken{}, AddToken{}, Admit{}, AdvancePair{}, BeginTask{}, ClearAlert{}, Drain{}, DrainHost{}, Fail{}, FinishRollout{},
-	FinishTask{}, InProject{}, Park{}, Place{}, RaiseAlert{}, RegisterHost{}, ReportHealth{}, SetSpec{}, StartCanary{},
-	PruneNow{}, RollBack{}, FailCertOrder{}, WakeService{}, RequestMachine{}, DrainMachine{}, PrepareRollback{}, ReportRewind{},
-	ResumeRollout{}, ConfirmRoutes{}, SkipReleaseBackup{}, StopService{}, ReportSlowStart{},
-}
+func (h Host) Supports(format int) bool { return max(1, h.Format) >= format }
 
 // ErrOlderHosts is wrapped by the error for a command that cannot be proposed
 // yet.
@@ -65,10 +40,13 @@ var ErrOlderHosts = errors.New("some hosts run a version that does not support t
 // cmd, or nil if there are none. Lost hosts count, because they may return with
 // the same version.
 func (c Cluster) CanPropose(cmd Command) error {
+	if c.Supports(Format) {
+		return nil
+	}
 	needs := formatOf(c.Scoped(cmd))
 	var older []string
 	for h := range c.Hosts.Values() {
-		if !h.supports(needs) {
+		if !h.Supports(needs) {
 			older = append(older, fmt.Sprintf("%s runs %s", h.Name, h.Version))
 		}
 	}
@@ -78,76 +56,56 @@ func (c Cluster) CanPropose(cmd Command) error {
 	return fmt.Errorf("%s: %w: %s", Kind(cmd), ErrOlderHosts, strings.Join(older, ", "))
 }
 
-// formatOf returns the format that a command and its content require.
-func formatOf(cmd Command) int {
-	needs := definitionOf(cmd).since
-	if f, ok := cmd.(formatted); ok {
-		needs = max(needs, f.format())
-	}
-	return needs
-}
-
-func (cmd Fail) format() int {
-	if cmd.Exited {
-		return stateformat.ExactDeploys
-	}
-	if cmd.Fault != "" {
-		return stateformat.HostProofs
-	}
-	if cmd.OutOfMemory {
-		return stateformat.Avoidance
-	}
-	if cmd.Phase != "" {
-		return stateformat.Migrations
-	}
-	return operationsFormatIf(cmd.Stopped)
-}
-
-func (cmd ConfirmRoutes) format() int {
-	for _, status := range cmd.Files {
-		if status.Link != (ImageLink{}) {
-			return stateformat.ExactDeploys
+// CheckRegistrations rejects a host below stateformat.Floor, whose registration would stop all other commands.
+// Apply cannot reject it, because old logs have such registrations.
+func CheckRegistrations(cmds []Command) error {
+	for _, cmd := range cmds {
+		if h, ok := cmd.(RegisterHost); ok && h.Format < stateformat.Floor {
+			return fmt.Errorf("host %s runs %s, but this cluster needs %s or later; upgrade it", h.Name, h.Version, stateformat.FloorVersion)
 		}
 	}
-	if len(cmd.Files) > 0 {
-		return stateformat.ImageFiles
-	}
-	return stateformat.Initial
+	return nil
 }
 
-func (cmd Place) format() int {
-	if cmd.Owner != "" {
-		return stateformat.Capacity
+// formatOf returns the format that a command and its content require. A cluster with a host below
+// the floor accepts only the commands that lead to that host's upgrade or removal.
+func formatOf(cmd Command) int {
+	switch cmd := cmd.(type) {
+	case RegisterHost, LoseHost, HostReturned, RemoveHost:
+		return contentFormat(reflect.ValueOf(cmd))
+	case InProject:
+		return formatOf(cmd.Command)
+	case AdvancePair:
+		if cmd.Step == StepInspected {
+			return stateformat.SafeDefaults
+		}
 	}
-	if cmd.Fallback {
-		return stateformat.Stages
-	}
-	if cmd.Desired > 0 {
-		return stateformat.Facts
-	}
-	return operationsFormatIf(cmd.Spare)
+	return max(stateformat.Floor, definitionOf(cmd).since, contentFormat(reflect.ValueOf(cmd)))
 }
 
-func (cmd Drain) format() int {
-	if cmd.Reserve || cmd.AfterJobs || cmd.Urgent {
-		return stateformat.Avoidance
+// contentFormat returns the highest tag such as since:"24" among the fields within v that are set.
+func contentFormat(v reflect.Value) int {
+	needs := stateformat.Initial
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return contentFormat(v.Elem())
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			break
+		}
+		for _, element := range v.Seq2() {
+			needs = max(needs, contentFormat(element))
+		}
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if (!field.IsExported() && !field.Anonymous) || value.IsZero() {
+				continue
+			}
+			if since, err := strconv.Atoi(field.Tag.Get("since")); err == nil {
+				needs = max(needs, since)
+			}
+			needs = max(needs, contentFormat(value))
+		}
 	}
-	if cmd.Asleep {
-		return stateformat.HostPool
-	}
-	return operationsFormatIf(cmd.Park)
-}
-
-func (cmd Park) format() int {
-	if cmd.UnroutedIndex != 0 {
-		return stateformat.Files
-	}
-	return stateformat.Initial
-}
-
-func (cmd RegisterHost) format() int {
-	if cmd.Platform != "" {
-		return stateformat.Lifecycle
-	}
-	return stateformat.Initial
+	return needs
 }

@@ -17,8 +17,6 @@ type ReportHealth struct {
 	Slow bool `json:"slow,omitempty"`
 }
 
-func (cmd ReportHealth) format() int { return operationsFormatIf(cmd.Slow) }
-
 // Suspect records that so many of a service's instances are unhealthy that the
 // check or a shared dependency is probably at fault, or that one Instance fails
 // client requests although its check passes. An empty Why clears the suspicion.

@@ -2,8 +2,6 @@ package state
 
 import "time"
 
-// The types and the command in this file require stateformat.Work.
-
 // EventHookFailed reports a hook whose failure does not fail its instance.
 const EventHookFailed EventKind = "hook_failed"
 
@@ -39,8 +37,6 @@ func (cmd FinishHooks) apply(ch *change) error {
 	ch.Instances = ch.Instances.Put(i.ID, i)
 	return nil
 }
-
-func (s Service) hasHooks() bool { return len(s.Container.PostStart)+len(s.Container.PreStop) > 0 }
 
 func redactedHooks(hooks []Hook) (all []Hook) {
 	for _, h := range hooks {

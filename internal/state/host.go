@@ -42,7 +42,7 @@ type Host struct {
 	// moved away.
 	Draining bool `json:"draining,omitempty"`
 	// DrainedAt is the start of a drain that is not permanent. AutoResume is set if the drain belongs to a reboot and
-	// ends automatically. These fields and Reboot require stateformat.Maintenance.
+	// ends automatically.
 	DrainedAt  time.Time `json:"drained_at,omitzero"`
 	AutoResume bool      `json:"auto_resume,omitempty"`
 	Reboot     Reboot    `json:"reboot,omitzero"`
@@ -65,17 +65,17 @@ type Host struct {
 	Surveys  bool      `json:"surveys,omitempty"`
 	Surveyed string    `json:"surveyed,omitempty"`
 	Foreign  []Foreign `json:"foreign,omitempty"`
-	// Superseded is the data on a lost host that a recovery has replaced. It is
-	// reported and cleared when the host returns. It requires stateformat.Lifecycle.
+	// Superseded is the data on a lost host that a recovery has replaced. It is reported and cleared when
+	// the host returns.
 	Superseded []SupersededData `json:"superseded,omitempty"`
-	// Leftovers lists the previews that were removed while the host was lost. It requires stateformat.Maintenance.
+	// Leftovers lists the previews that were removed while the host was lost.
 	Leftovers []Leftover `json:"leftovers,omitempty"`
-	// DiskMark is a counter that the host has stored on its disk. It requires stateformat.Avoidance.
+	// DiskMark is a counter that the host has stored on its disk.
 	DiskMark uint64 `json:"disk_mark,omitempty"`
 	// Files has the status of the host's copies of the directories that the active revisions and canaries serve
-	// from images, by ID. A copy is absent while it is being made. It requires stateformat.ImageFiles.
+	// from images, by ID. A copy is absent while it is being made.
 	Files map[string]FilesStatus `json:"files,omitempty"`
-	// BrokenLinks lists the databases that the host's containers cannot reach. It requires stateformat.ImageFiles.
+	// BrokenLinks lists the databases that the host's containers cannot reach.
 	BrokenLinks []string `json:"broken_links,omitempty"`
 }
 
@@ -87,7 +87,7 @@ type FilesStatus struct {
 	Error   string `json:"error,omitempty"`
 	Invalid bool   `json:"invalid,omitempty"`
 	// Link is a symbolic link in the directory whose files nginx does not serve. It requires stateformat.ExactDeploys.
-	Link ImageLink `json:"link,omitzero"`
+	Link ImageLink `json:"link,omitzero" since:"24"`
 }
 
 // ImageLink is a symbolic link in an image.
@@ -122,7 +122,7 @@ type Home struct {
 	Service string `json:"service"`
 	Host    string `json:"host"`
 	// Superseded is set if Host has returned after a recovery replaced storage that the service shares.
-	// See Cluster.LeftBehind. It requires stateformat.Avoidance.
+	// See Cluster.LeftBehind.
 	Superseded bool `json:"superseded,omitempty"`
 }
 
@@ -170,8 +170,7 @@ type RegisterHost struct {
 	Format  int               `json:"format,omitempty"`
 	// Surveys means that the host will report its docker compose containers. No
 	// service's first instance is placed until it has.
-	Surveys bool `json:"surveys,omitempty"`
-	// Platform requires stateformat.Lifecycle.
+	Surveys  bool   `json:"surveys,omitempty"`
 	Platform string `json:"platform,omitempty"`
 }
 
@@ -200,16 +199,9 @@ type HostReturned struct {
 type DrainHost struct {
 	Name string `json:"name"`
 	Off  bool   `json:"off,omitempty"`
-	// Permanent means that the host will not return, so its standbys and WAL receivers move
-	// immediately. It requires stateformat.Maintenance; with earlier formats, every drain does that.
+	// Permanent means that the host will not return, so its standbys and WAL receivers move immediately.
+	// Before stateformat.Maintenance, every drain did that.
 	Permanent bool `json:"permanent,omitempty"`
-}
-
-func (cmd DrainHost) format() int {
-	if cmd.Permanent {
-		return stateformat.Maintenance
-	}
-	return stateformat.Initial
 }
 
 // RemoveHost permanently removes a host from the cluster. Without Force, it is

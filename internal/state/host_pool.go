@@ -15,7 +15,7 @@ import (
 )
 
 // HostPool is x-supervisor.host_pool, which adds and removes hosts with the load. Either Exec or
-// Hetzner is set. It requires stateformat.HostPool.
+// Hetzner is set.
 type HostPool struct {
 	// Min and Max bound the number of machines. Machines in every phase count toward Max.
 	Min int `json:"min,omitempty"`

@@ -49,7 +49,6 @@ func (f BundleFile) String() string { return f.Name + " " + redacted }
 func (f BundleFile) GoString() string { return f.String() }
 
 // Inputs holds everything but the main file's text that a spec was resolved from.
-// It requires stateformat.Sealed.
 type Inputs struct {
 	// Dir is the directory against which relative paths were resolved.
 	Dir string `json:"dir"`
@@ -60,11 +59,11 @@ type Inputs struct {
 	Overrides []string `json:"overrides,omitempty"`
 	// Missing names the optional files that did not exist, such as .env.
 	Missing []string `json:"missing,omitempty"`
-	// Directories lists the stored directories and their subdirectories, sorted by name. Their
-	// files are in Files. Those that are mounted have an ID. It requires stateformat.Checkouts.
+	// Directories lists the stored directories and their subdirectories, sorted by name. Their files are
+	// in Files. Those that are mounted have an ID.
 	Directories []InputFile `json:"directories,omitempty"`
 	// Provenance is keyed by "VARIABLE=FILE", of which either part may be empty. A key of the compose file takes
-	// the place of a variable. It requires stateformat.Checkouts.
+	// the place of a variable.
 	Provenance map[string]Provenance `json:"provenance,omitempty"`
 	// Unstored names the read-only mounts that must be equal on all hosts, but are not part of the
 	// revision. It applies only while a project is deployed, so it is not stored.
@@ -81,9 +80,8 @@ type InputFile struct {
 	// Writable is set if a container can write to the host's file, which is therefore replaced only
 	// if its content is in Replaces. Replaces requires stateformat.ExactDeploys.
 	Writable bool          `json:"writable,omitempty"`
-	Replaces []Fingerprint `json:"replaces,omitempty"`
-	// Omitted is set in a command if Data is that of a retained file with the same ID. It
-	// requires stateformat.Checkouts.
+	Replaces []Fingerprint `json:"replaces,omitempty" since:"24"`
+	// Omitted is set in a command if Data is that of a retained file with the same ID.
 	Omitted bool `json:"omitted,omitempty"`
 }
 
@@ -132,8 +130,7 @@ const (
 	OriginProcess VariableOrigin = "process"
 )
 
-// FileCopy identifies the copy of an InputFile that a container mounts in place of the
-// host's file. It requires stateformat.Sealed.
+// FileCopy identifies the copy of an InputFile that a container mounts in place of the host's file.
 type FileCopy struct {
 	// ID is the ID of the InputFile, which may be a directory.
 	ID   string `json:"id"`
@@ -296,14 +293,4 @@ func contentAt(c Container, target string) string {
 	}
 	m, _ := mountAt(c.Mounts, target)
 	return m.Copy.ID
-}
-
-// editsWritableFiles reports whether a spec has content that requires stateformat.ExactDeploys.
-func (s Spec) editsWritableFiles() bool {
-	for _, service := range s.Services {
-		if slices.ContainsFunc(service.Container.Mounts, func(m Mount) bool { return m.Edit != "" }) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(s.Inputs.orZero().Files, func(f InputFile) bool { return len(f.Replaces) > 0 })
 }

@@ -22,7 +22,7 @@ type Job struct {
 	// It is empty for a job that runs with each release.
 	Schedule string `json:"schedule,omitempty"`
 	Timezone string `json:"timezone,omitempty"`
-	// Timeout limits each run of a scheduled job; 0 means no limit. It requires stateformat.Lifecycle.
+	// Timeout limits each run of a scheduled job; 0 means no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
 }
 
@@ -46,7 +46,7 @@ type JobRun struct {
 	// Again means that the job has already completed for its release and is
 	// running again.
 	Again bool `json:"again,omitempty"`
-	// AfterRecovery is set if recovered data lacks the job's effect. It requires stateformat.Avoidance.
+	// AfterRecovery is set if recovered data lacks the job's effect.
 	AfterRecovery bool `json:"after_recovery,omitempty"`
 	// Args, if set by an operator, replaces the command for this run.
 	Args []string `json:"args,omitempty"`

@@ -8,10 +8,9 @@ import (
 	"time"
 )
 
-// Ledger distinguishes the backups of a service that this cluster started from the backups
-// of another copy of its state. A copy has the same cluster ID and signing key, so only the
-// state can tell them apart: a host commits the ID of a backup before it writes any file.
-// Ledgers require stateformat.Stages.
+// Ledger distinguishes the backups of a service that this cluster started from the backups of another
+// copy of its state. A copy has the same cluster ID and signing key, so only the state can tell them
+// apart: a host commits the ID of a backup before it writes any file.
 type Ledger struct {
 	Service string `json:"service"`
 	// Claimed lists the backups that were started after Since, oldest first. Files from

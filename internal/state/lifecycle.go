@@ -127,16 +127,6 @@ func (c Cluster) incompleteInRollout(full bool) string {
 	return ""
 }
 
-func (cmd FinishRollout) format() int {
-	if cmd.Full {
-		return stateformat.Stages
-	}
-	if cmd.Verify {
-		return stateformat.Lifecycle
-	}
-	return stateformat.Initial
-}
-
 // awaitAddedReplicas adds the services whose deploy.replicas has increased to the
 // rollout, so that the release is not healthy before the new instances work.
 func (ch *change) awaitAddedReplicas(old Spec) {
@@ -166,21 +156,14 @@ func (c Cluster) RolledBackAutomatically() bool {
 }
 
 // ReportSlowStart records that a stateful instance, or a service's only hope, has exceeded its start timeout.
-// The instance keeps running. It requires stateformat.Lifecycle.
+// The instance keeps running.
 type ReportSlowStart struct {
 	ID string `json:"id"`
 	// Reason is the result of the latest health check.
 	Reason string `json:"reason"`
 	// Misconfigured is set if the application has started, but not as its health check expects, so that more
 	// time is unlikely to help. It requires stateformat.ExactDeploys.
-	Misconfigured bool `json:"misconfigured,omitempty"`
-}
-
-func (cmd ReportSlowStart) format() int {
-	if cmd.Misconfigured {
-		return stateformat.ExactDeploys
-	}
-	return stateformat.Initial
+	Misconfigured bool `json:"misconfigured,omitempty" since:"24"`
 }
 
 func (cmd ReportSlowStart) apply(ch *change) error {
@@ -201,8 +184,7 @@ func (cmd ReportSlowStart) apply(ch *change) error {
 	return nil
 }
 
-// ReportKill records that an instance was killed instead of stopping cleanly. It
-// requires stateformat.Lifecycle.
+// ReportKill records that an instance was killed instead of stopping cleanly.
 type ReportKill struct {
 	ID     string `json:"id"`
 	Reason string `json:"reason"`

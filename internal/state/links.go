@@ -2,7 +2,7 @@ package state
 
 import "slices"
 
-// ReportLinks sets a host's BrokenLinks. It requires stateformat.ImageFiles.
+// ReportLinks sets a host's BrokenLinks.
 type ReportLinks struct {
 	Host   string   `json:"host"`
 	Broken []string `json:"broken,omitempty"`

@@ -50,8 +50,6 @@ type Machine struct {
 	// Rehearsal means that the machine gets no instances, and is deleted once it has been checked.
 	Rehearsal bool `json:"rehearsal,omitempty"`
 
-	// The remaining fields require stateformat.Billing.
-
 	// Spare means that the machine was requested in excess of the budget.
 	Spare bool `json:"spare,omitempty"`
 	// Broken means that the machine is draining because it cannot run instances.
@@ -98,8 +96,6 @@ type PoolStatus struct {
 	// Copied is a host whose state directory has appeared on other hardware. The original may still
 	// use the machines, so none is created or deleted until ReconcileBackups.
 	Copied string `json:"copied,omitempty"`
-
-	// The remaining fields require stateformat.Billing.
 
 	// ID tells this pool from that of a cluster which was cloned before either had a pool. It is empty
 	// if the pool is older than the format.

@@ -171,16 +171,8 @@ func (ch *change) confirmMachine(m Machine) Machine {
 type DrainMachine struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
-	// Broken means that the machine cannot run instances, so its deletion counts as a loss. It requires
-	// stateformat.Billing.
+	// Broken means that the machine cannot run instances, so its deletion counts as a loss.
 	Broken bool `json:"broken,omitempty"`
-}
-
-func (cmd DrainMachine) format() int {
-	if cmd.Broken {
-		return stateformat.Billing
-	}
-	return stateformat.HostPool
 }
 
 func (cmd DrainMachine) apply(ch *change) error {

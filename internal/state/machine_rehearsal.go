@@ -58,13 +58,6 @@ func (m Machine) KeepOr(cmd DeleteMachine) Command {
 	return keep
 }
 
-func (cmd RequestMachine) format() int {
-	if cmd.Keep {
-		return stateformat.Billing
-	}
-	return stateformat.HostPool
-}
-
 // PassMachineCheck records that the machine of a rehearsal has passed its next check.
 type PassMachineCheck struct {
 	Name  string       `json:"name"`

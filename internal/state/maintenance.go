@@ -5,8 +5,6 @@ import (
 	"time"
 )
 
-// The commands in this file require stateformat.Maintenance.
-
 // Events of maintenance.
 const (
 	// EventMaintenanceStarted lists the hosts in Names, and the services that will be down in Detail.
@@ -18,7 +16,7 @@ const (
 	EventMaintenanceStopped EventKind = "maintenance_stopped"
 )
 
-// MaintenanceSettings is x-supervisor.maintenance. It requires stateformat.Maintenance.
+// MaintenanceSettings is x-supervisor.maintenance.
 type MaintenanceSettings struct {
 	// Schedule is empty if only operators start rounds. An empty Timezone means UTC.
 	Schedule string `json:"schedule,omitempty"`

@@ -34,16 +34,6 @@ func (s Service) ScalesOnConnections() bool {
 	return s.Ingress == nil && s.Autoscale != nil && s.Autoscale.Bands[autoscale.InFlight] != autoscale.Band{}
 }
 
-func (s Spec) needsNamesFormat() bool {
-	for _, service := range s.Services {
-		restarts := slices.ContainsFunc(service.DependsOn, func(d Dependency) bool { return d.Restart })
-		if restarts || service.EndpointMode != "" || service.ScalesOnConnections() {
-			return true
-		}
-	}
-	return false
-}
-
 // restartDependents restarts the services that depend, with Restart set, on a service whose
 // instances have just been replaced. Services that were replaced too are skipped.
 func (ch *change) restartDependents(replaced []string) {

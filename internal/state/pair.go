@@ -31,8 +31,8 @@ const (
 	EventSwitchFailed EventKind = "switch_failed"
 )
 
-// Pair is the replication status of a PostgreSQL service. It outlives the compose key until
-// the primary has no replication settings left. It requires stateformat.Sealed.
+// Pair is the replication status of a PostgreSQL service. It outlives the compose key until the
+// primary has no replication settings left.
 type Pair struct {
 	Service string `json:"service"`
 	// Version increases with every change except a report. A host's step is rejected unless
@@ -63,7 +63,7 @@ type Pair struct {
 	// the next attempt.
 	Failures int       `json:"failures,omitempty"`
 	Retry    time.Time `json:"retry,omitzero"`
-	// Limits are the limits for the standby's next instance. They require stateformat.Checkouts.
+	// Limits are the limits for the standby's next instance.
 	Limits ServerLimits `json:"limits,omitzero"`
 	// Unreplicated describes what only the primary has, such as unlogged tables. Inspected is when its
 	// host last reported that. They require stateformat.SafeDefaults.
@@ -92,13 +92,12 @@ type Standby struct {
 	// Streaming is set while the standby receives WAL. Lag is its approximate replay delay.
 	Streaming bool          `json:"streaming,omitempty"`
 	Lag       time.Duration `json:"lag,omitempty"`
-	// Revision and Limits are the definition and the limits that the last instance was given.
-	// Unfit is the reason why it could not take over although it may receive WAL. These fields
-	// require stateformat.Checkouts.
+	// Revision and Limits are the definition and the limits that the last instance was given. Unfit is the
+	// reason why it could not take over although it may receive WAL.
 	Revision string       `json:"revision,omitempty"`
 	Limits   ServerLimits `json:"limits,omitzero"`
 	Unfit    string       `json:"unfit,omitempty"`
-	// Reached is a WAL position that the standby has replayed. It requires stateformat.Avoidance.
+	// Reached is a WAL position that the standby has replayed.
 	Reached uint64 `json:"reached,omitempty"`
 }
 
@@ -169,15 +168,6 @@ func (s Service) HasStandby() bool { return s.Database != nil && s.Database.Stan
 
 // ReadOnlyName returns the DNS name that leads to a service's standby.
 func ReadOnlyName(service string) string { return service + "-ro" }
-
-func (s Spec) hasStandby() bool {
-	for _, service := range s.Services {
-		if service.HasStandby() {
-			return true
-		}
-	}
-	return false
-}
 
 // StandbyOf returns the instance of a service's standby.
 func (c Cluster) StandbyOf(service string) (Instance, bool) {

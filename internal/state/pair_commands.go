@@ -9,7 +9,6 @@ import (
 )
 
 // AssignStandby chooses the host of a service's standby. It replaces an existing standby.
-// It requires stateformat.Sealed.
 type AssignStandby struct {
 	Service string `json:"service"`
 	// Version is the version of the pair, or 0 if there is none yet.
@@ -47,7 +46,7 @@ func (cmd AssignStandby) apply(ch *change) error {
 	return nil
 }
 
-// PlaceStandby creates the instance of a standby whose data is complete. It requires stateformat.Sealed.
+// PlaceStandby creates the instance of a standby whose data is complete.
 type PlaceStandby struct {
 	Service string `json:"service"`
 	Slot    int    `json:"slot"`
@@ -97,8 +96,7 @@ func (cmd PlaceStandby) apply(ch *change) error {
 	return nil
 }
 
-// SwitchPrimary makes a service's standby its primary. A primary that serves is shut down
-// first. It requires stateformat.Sealed.
+// SwitchPrimary makes a service's standby its primary. A primary that serves is shut down first.
 type SwitchPrimary struct {
 	Service string `json:"service"`
 	By      string `json:"by"`
@@ -196,7 +194,7 @@ const (
 	StepOffer PairStep = "offer"
 	// StepReport sets Streaming and Lag.
 	StepReport PairStep = "report"
-	// StepLimits sets Limits. It requires stateformat.Checkouts.
+	// StepLimits sets Limits.
 	StepLimits PairStep = "limits"
 	// StepInspected sets Unreplicated to Reason. It requires stateformat.SafeDefaults.
 	StepInspected PairStep = "inspected"
@@ -208,7 +206,7 @@ const (
 	StepLeave PairStep = "leave"
 	// StepStop shuts down Instance for a switch. It sets Position.
 	StepStop PairStep = "stop"
-	// StepRewound: Instance is behind the standby, and must stop. It requires stateformat.Avoidance.
+	// StepRewound: Instance is behind the standby, and must stop.
 	StepRewound PairStep = "rewound"
 	// StepForget: the primary has no replication settings left.
 	StepForget PairStep = "forget"
@@ -218,11 +216,11 @@ const (
 const (
 	// StepBuilt: the standby's data is complete.
 	StepBuilt PairStep = "built"
-	// StepRestart: the standby needs a new instance with at least Limits. It requires stateformat.Checkouts.
+	// StepRestart: the standby needs a new instance with at least Limits.
 	StepRestart PairStep = "restart"
-	// StepFitness records why the standby could not take over, or clears that. It requires stateformat.Checkouts.
+	// StepFitness records why the standby could not take over, or clears that.
 	StepFitness PairStep = "fitness"
-	// StepReached: the standby has replayed the WAL up to Position. It requires stateformat.Avoidance.
+	// StepReached: the standby has replayed the WAL up to Position.
 	StepReached PairStep = "reached"
 	// StepHandOver: the standby has replayed the primary's shutdown checkpoint at Position.
 	StepHandOver PairStep = "hand_over"
@@ -242,8 +240,8 @@ const (
 	StepAbort PairStep = "abort"
 )
 
-// AdvancePair takes a step. It is rejected if the pair has changed since Version, so of a
-// release and a promotion only the first to be committed takes place. It requires stateformat.Sealed.
+// AdvancePair takes a step. It is rejected if the pair has changed since Version, so of a release and
+// a promotion only the first to be committed takes place.
 type AdvancePair struct {
 	Service string   `json:"service"`
 	Version uint64   `json:"version"`

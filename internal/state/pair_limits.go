@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // ServerLimits are the PostgreSQL settings that must not be lower on a standby than in the WAL
@@ -92,20 +90,4 @@ func (ch *change) restartStandby(p *Pair, needed ServerLimits) {
 	if i, _ := ch.StandbyOf(p.Service); i.Active() {
 		ch.drain(i, "it needs the primary's value of a limit such as max_connections")
 	}
-}
-
-func (cmd AdvancePair) format() int {
-	if cmd.Step == StepInspected {
-		return stateformat.SafeDefaults
-	}
-	if cmd.Fault != "" {
-		return stateformat.HostProofs
-	}
-	if cmd.Step == StepReached || cmd.Step == StepRewound {
-		return stateformat.Avoidance
-	}
-	if cmd.Step == StepLimits || cmd.Step == StepRestart || cmd.Step == StepFitness {
-		return stateformat.Checkouts
-	}
-	return stateformat.Sealed
 }

@@ -42,8 +42,6 @@ func (cmd *InProject) UnmarshalJSON(data []byte) (err error) {
 	return err
 }
 
-func (cmd InProject) format() int { return formatOf(cmd.Command) }
-
 // Scoped returns the command that has the same effect in the Raft log as cmd has on this view.
 func (c Cluster) Scoped(cmd Command) Command {
 	if c.view == nil {

@@ -8,8 +8,7 @@ import (
 	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
-// Previews is x-supervisor.previews, which declares the previews of a permanent project. It requires
-// stateformat.Maintenance.
+// Previews is x-supervisor.previews, which declares the previews of a permanent project.
 type Previews struct {
 	// Names has the form of APIToken.Projects.
 	Names string `json:"names"`

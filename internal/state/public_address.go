@@ -18,8 +18,8 @@ const (
 	LabelZone = "zone"
 )
 
-// PublicAddress is x-supervisor.public_address, which keeps clients pointed at
-// healthy hosts. Either Exec or a DNS provider is set. It requires stateformat.Sealed.
+// PublicAddress is x-supervisor.public_address, which keeps clients pointed at healthy hosts. Either
+// Exec or a DNS provider is set.
 type PublicAddress struct {
 	// Hosts limits the hosts that may be published. Empty means all.
 	Hosts []string `json:"hosts,omitempty"`
@@ -68,18 +68,6 @@ type Route53 struct {
 	CredentialsFile string `json:"credentials_file,omitempty"`
 }
 
-// addressNeedsSealedFormat reports whether the spec has DNS or zone settings that older
-// versions would drop.
-func (s Spec) addressNeedsSealedFormat() bool {
-	for _, service := range s.Services {
-		if service.Ingress != nil && service.Ingress.ZoneLimit != nil {
-			return true
-		}
-	}
-	usesDNSProvider := s.TLS != nil && s.TLS.DNS != nil && (s.TLS.DNS.Cloudflare != nil || s.TLS.DNS.Route53 != nil)
-	return s.PublicAddress != nil || usesDNSProvider
-}
-
 // PublicIPs returns the valid addresses in the host's public_ipv4 and public_ipv6 labels.
 func (h Host) PublicIPs() []netip.Addr {
 	var all []netip.Addr
@@ -106,7 +94,7 @@ type Publication struct {
 	// IP is being moved.
 	Hosts     []string `json:"hosts,omitempty"`
 	Confirmed []string `json:"confirmed,omitempty"`
-	// ConfirmedAt is when Confirmed last changed. It requires stateformat.Maintenance.
+	// ConfirmedAt is when Confirmed last changed.
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
 	// Owned lists the IP addresses whose records the cluster may delete: those of its
 	// hosts, and earlier ones that may still be published.

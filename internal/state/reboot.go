@@ -5,8 +5,6 @@ import (
 	"time"
 )
 
-// The commands in this file require stateformat.Maintenance.
-
 // EventHostRebooting reports that Host starts a planned reboot.
 const EventHostRebooting EventKind = "host_rebooting"
 

@@ -26,8 +26,6 @@ type Release struct {
 	// Back is the revision that this release rolls back to, or 0.
 	Back uint64 `json:"back,omitempty"`
 
-	// The remaining fields require stateformat.DataFacts.
-
 	// WithData reports whether the rollback also restores data.
 	WithData bool `json:"with_data,omitempty"`
 	// Backups maps a service to the ID of the backup that was taken when this release was replaced.
@@ -37,11 +35,10 @@ type Release struct {
 	// Untried lists the services whose new definition has never run, because they were stopped.
 	Untried []string `json:"untried,omitempty"`
 
-	// Rollback is the last rollback with data that was prepared while this release was active. It requires
-	// stateformat.Avoidance.
+	// Rollback is the last rollback with data that was prepared while this release was active.
 	Rollback *PreparedRollback `json:"rollback,omitempty"`
 
-	// AcceptErrors keeps the responses that clients get from failing the release. It requires stateformat.Calls.
+	// AcceptErrors keeps the responses that clients get from failing the release.
 	AcceptErrors bool `json:"accept_errors,omitempty"`
 
 	// Stopped has the stops of the services that the next revision has removed. It requires stateformat.ExactDeploys.
@@ -89,11 +86,9 @@ type Rollout struct {
 	Last   string         `json:"last,omitempty"`
 	// Paused reports whether the rollout is waiting for an operator.
 	Paused bool `json:"paused,omitempty"`
-	// Routes is the Raft log index that every host's nginx must have applied, or 0 if the
-	// release changes no site. It requires stateformat.Names.
+	// Routes is the Raft log index that every host's nginx must have applied, or 0 if the release changes
+	// no site.
 	Routes uint64 `json:"routes,omitempty"`
-
-	// The next fields require stateformat.Stages.
 
 	// Stalled reports whether the rollout has missed its deadline. It is still active.
 	Stalled bool `json:"stalled,omitempty"`
@@ -103,8 +98,6 @@ type Rollout struct {
 	Backups []string `json:"backups,omitempty"`
 	// Ran maps a stateful service to the definition that was last placed on its data.
 	Ran map[string]string `json:"ran,omitempty"`
-
-	// The remaining fields require stateformat.DataFacts.
 
 	// Index is the Raft log index at which the rollout started.
 	Index uint64 `json:"index,omitempty"`
@@ -140,11 +133,11 @@ const maxReleases = 10
 // FinishRollout marks a release as healthy.
 type FinishRollout struct {
 	Revision uint64 `json:"revision"`
-	// Verify rejects the command if a service of the rollout has lost an instance since
-	// the command was planned. It requires stateformat.Lifecycle.
+	// Verify rejects the command if a service of the rollout has lost an instance since the command was
+	// planned.
 	Verify bool `json:"verify,omitempty"`
-	// Full reports that an autoscaler wants more instances than fit. Verify then expects only
-	// the minimum of autoscaled services. It requires stateformat.Stages.
+	// Full reports that an autoscaler wants more instances than fit. Verify then expects only the minimum
+	// of autoscaled services.
 	Full bool `json:"full,omitempty"`
 }
 
@@ -168,10 +161,10 @@ type RollBack struct {
 	// Confirm is as in SetSpec. An automatic rollback that would need it pauses the
 	// rollout instead.
 	Confirm *Confirmation `json:"confirm,omitempty"`
-	// Data is restored as a stage of the rollback, if it is set. It requires stateformat.DataFacts.
+	// Data is restored as a stage of the rollback, if it is set.
 	Data *RollbackData `json:"data,omitempty"`
 	// Stays maps each service that retains its active definition to the reason. It is a pointer, so that
-	// commands remain comparable. It requires stateformat.Throughput.
+	// commands remain comparable.
 	Stays *map[string]string `json:"stays,omitempty"`
 }
 

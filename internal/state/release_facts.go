@@ -9,7 +9,7 @@ import (
 	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
-// A release records the facts that a later rollback depends on. They all require stateformat.DataFacts.
+// A release records the facts that a later rollback depends on.
 
 // MigrationState reports whether the data has the effect of a release's jobs. It is empty while
 // the release is active, and if an older version has replaced it.

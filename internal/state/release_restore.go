@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // RollbackData is the data that a rollback restores.
@@ -22,16 +20,6 @@ type Restore struct {
 
 func (r Restore) isRestoredBy(t Task) bool {
 	return t.Kind == TaskRestore && t.To == "" && t.Only == "" && t.Service == r.Service && t.Backup == r.Backup
-}
-
-func (cmd RollBack) format() int {
-	if cmd.Stays != nil {
-		return stateformat.Throughput
-	}
-	if cmd.Data != nil {
-		return stateformat.DataFacts
-	}
-	return stateformat.Initial
 }
 
 // restores returns the restores of a rollback to a release, or the reason why they are impossible.

@@ -8,8 +8,8 @@ import (
 // restoreCheckPrefix starts the Task.To of a restore that only checks its backup.
 const restoreCheckPrefix = "check:"
 
-// RestoreCheck returns the Task.To of a restore that changes nothing. The task succeeds
-// if the backup is intact and fits its service in the given revision. It needs stateformat.Lifecycle.
+// RestoreCheck returns the Task.To of a restore that changes nothing. The task succeeds if the backup
+// is intact and fits its service in the given revision.
 func RestoreCheck(revision uint64) string {
 	return restoreCheckPrefix + strconv.FormatUint(revision, 10)
 }

@@ -9,7 +9,7 @@ import (
 // A restore loads a copy alongside the live data, commits, and then swaps the two. The load changes
 // nothing, so it may be repeated or abandoned. A committed swap is repeated until its outcome is known.
 
-// RestoreSteps is the progress of a restore that replaces live data. It requires stateformat.Avoidance.
+// RestoreSteps is the progress of a restore that replaces live data.
 type RestoreSteps struct {
 	// ForRollback means that the leader commits the swap, once a rollback has replaced the code.
 	ForRollback bool `json:"for_rollback,omitempty"`

@@ -6,8 +6,8 @@ import (
 	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
-// VacateStorage stops every service that mounts the storage until a restore ends. It is
-// proposed once the restored data is ready to be swapped in, and requires stateformat.Sealed.
+// VacateStorage stops every service that mounts the storage until a restore ends. It is proposed once
+// the restored data is ready to be swapped in.
 type VacateStorage struct {
 	Task    string  `json:"task"`
 	Service string  `json:"service"`

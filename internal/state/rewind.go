@@ -8,8 +8,6 @@ import (
 	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
-// The commands in this file require stateformat.Avoidance.
-
 // Rewind records that a service's data has gone back in time without a restore. It lasts
 // until the data is replaced, or an operator accepts it.
 type Rewind struct {
@@ -19,7 +17,7 @@ type Rewind struct {
 	// every write would start a second history.
 	Held bool `json:"held,omitempty"`
 	// DataTime is the time of the last write in the older data, or zero if that is unknown. Served is the longest
-	// that the service may have taken writes on that data before it was held. They require stateformat.Throughput.
+	// that the service may have taken writes on that data before it was held.
 	DataTime time.Time     `json:"data_time,omitzero"`
 	Served   time.Duration `json:"served,omitempty"`
 }
@@ -105,16 +103,8 @@ type ReportRewind struct {
 	// Chain is the open chain that has the newer WAL.
 	Chain string `json:"chain"`
 	// Instance is set instead of Chain if the host has not started that instance. DataTime is as in Rewind.
-	// They require stateformat.Throughput.
 	Instance string    `json:"instance,omitempty"`
 	DataTime time.Time `json:"data_time,omitzero"`
-}
-
-func (cmd ReportRewind) format() int {
-	if cmd.Instance != "" {
-		return stateformat.Throughput
-	}
-	return stateformat.Avoidance
 }
 
 func (cmd ReportRewind) apply(ch *change) error {

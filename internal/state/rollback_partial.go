@@ -11,7 +11,7 @@ import (
 )
 
 // A rollback gives clients the last definition that works with the data in use. A service that cannot go back
-// stays as it is, and the others go back without it. Everything in this file requires stateformat.Throughput.
+// stays as it is, and the others go back without it.
 
 // PartialRollbackError is the error for a rollback that is possible only if some services stay as they are.
 type PartialRollbackError struct {

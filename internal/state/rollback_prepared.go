@@ -78,8 +78,6 @@ func (ch *change) putRollback(p PreparedRollback) {
 	ch.amend(p.Command.Revision, func(r *Release) { r.Rollback = &p })
 }
 
-func (cmd PrepareRollback) format() int { return cmd.Command.format() }
-
 func (cmd PrepareRollback) apply(ch *change) error {
 	to, restores, err := cmd.Command.check(ch)
 	if err != nil {

@@ -3,8 +3,6 @@ package state
 import (
 	"slices"
 	"time"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // The earlier code may not work with the data until a rollback has swapped its backups in. The replaced code
@@ -18,7 +16,7 @@ func (c Cluster) AwaitsSwap() bool { return c.hasPendingSwap() && c.Rollout.Acti
 
 // hasPendingSwap is AwaitsSwap for a rollback that may also be paused.
 func (c Cluster) hasPendingSwap() bool {
-	return len(c.Rollout.Restores) > 0 && c.Supports(stateformat.Throughput)
+	return len(c.Rollout.Restores) > 0
 }
 
 // AnswersRequests reports whether a service declares a site or a port, or is a dependency of another service.

@@ -24,22 +24,6 @@ func routingSpec() state.Spec {
 	}}
 }
 
-func TestRoutingFieldsWaitForFormat7(t *testing.T) {
-	l := founded(t)
-	l.apply(state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 6})
-	for name, s := range routingSpec().Services {
-		spec := state.Spec{Services: map[string]state.Service{name: s}}
-		if err := l.CanPropose(state.SetSpec{Spec: spec}); !errors.Is(err, state.ErrOlderHosts) {
-			t.Errorf("%s: got %v", name, err)
-		}
-		// Only a writable file was accepted before, and made its service stateful.
-		spec = l.Compatible(spec)
-		if err := l.CanPropose(state.SetSpec{Spec: spec}); (err == nil) != (name == "web") || spec.Services[name].Stateful != (name == "web") {
-			t.Errorf("%s during an upgrade: stateful %v, %v", name, spec.Services[name].Stateful, err)
-		}
-	}
-}
-
 func TestGlobalAndMountedFilesInTheState(t *testing.T) {
 	var entries bytes.Buffer
 	c := state.New()
@@ -74,19 +58,6 @@ func TestGlobalAndMountedFilesInTheState(t *testing.T) {
 			os.WriteFile("testdata/v7-global.state.json", []byte(indented(t, bytesOf(t, c))+"\n"), 0o644))
 		if err != nil {
 			t.Fatal(err)
-		}
-	}
-}
-
-func TestUnbufferedSiteIsDeployableDuringAnUpgrade(t *testing.T) {
-	l := founded(t)
-	spec := state.Spec{Hash: "1", Services: map[string]state.Service{"web": {Ingress: &lbconfig.Ingress{StreamResponses: true}}}}
-	for _, format := range []int{10, state.Format} {
-		l.apply(state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: format})
-		got, upgraded := l.Compatible(spec), format == state.Format
-		stored := got.Services["web"].Ingress.StreamResponses
-		if err := l.CanPropose(state.SetSpec{Spec: got}); err != nil || stored != upgraded || got.Same(spec) != upgraded {
-			t.Errorf("format %d: stored %t with hash %s: %v", format, stored, got.Hash, err)
 		}
 	}
 }

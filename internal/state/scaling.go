@@ -45,8 +45,8 @@ type Wake struct {
 // Park records that an instance's container is paused.
 type Park struct {
 	ID string `json:"id"`
-	// UnroutedIndex is the Raft log index since which no host routes to the
-	// instance, or 0 if it never had requests. It requires stateformat.Files.
+	// UnroutedIndex is the Raft log index since which no host routes to the instance, or 0 if it never had
+	// requests.
 	UnroutedIndex uint64 `json:"unrouted_index,omitempty"`
 }
 
@@ -141,7 +141,7 @@ type OwnMetric struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	// Command prints the value.
 	Command []string `json:"command,omitempty"`
-	// In is the service in which Command runs, if that is another service. It requires stateformat.HostPool.
+	// In is the service in which Command runs, if that is another service.
 	In string `json:"in,omitempty"`
 	// Shared means that all instances report the same value, as for a shared
 	// queue, so it is counted once. Otherwise the values are summed.

@@ -23,8 +23,7 @@ const (
 	snapshotLabel = "the revisions of a snapshot"
 )
 
-// SealedCommand is an encrypted command. It must be opened before it is applied, and
-// requires stateformat.Sealed.
+// SealedCommand is an encrypted command. It must be opened before it is applied.
 type SealedCommand struct {
 	Sealed Sealed `json:"sealed"`
 	// opened is the decrypted command, or nil.

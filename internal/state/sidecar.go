@@ -7,7 +7,7 @@ import (
 )
 
 // A sidecar is a service with network_mode: service:NAME, and NAME is its owner. Each instance of the
-// owner has one instance of the sidecar in its network namespace. Sidecars require stateformat.Capacity.
+// owner has one instance of the sidecar in its network namespace.
 
 // SidecarOf returns the owner of a sidecar, or "" if the service has its own network namespace.
 func (s Service) SidecarOf() string {

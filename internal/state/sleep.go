@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// A service with Service.Idle sleeps on its own, and the services of a side project with
-// Project.Idle sleep and wake together. A sleeping service retains its count but has no active
-// instance. Jobs never sleep, and sidecars follow their owners. Sleep requires stateformat.HostPool.
+// A service with Service.Idle sleeps on its own, and the services of a side project with Project.Idle
+// sleep and wake together. A sleeping service retains its count but has no active instance. Jobs never
+// sleep, and sidecars follow their owners.
 
 const (
 	// DefaultIdle is the default of x-autoscale.idle.

@@ -57,13 +57,3 @@ func (ch *change) scaleForHeld(service string, held int) {
 	scale.LastOut = ch.now
 	ch.Scales = ch.Scales.Put(service, scale)
 }
-
-func (cmd WakeService) format() int {
-	if cmd.Held > 0 {
-		return stateformat.Maintenance
-	}
-	return stateformat.HostPool
-}
-
-// ignoresRequests reports whether a service has x-ingress.idle_ignore.
-func (s Service) ignoresRequests() bool { return s.Ingress != nil && s.Ingress.IdleIgnore != nil }

@@ -24,7 +24,7 @@ type WakeService struct {
 	// Why is as in Sleep.
 	Why string `json:"why"`
 	// Held is the number of requests that a host holds for the service. A service with an in_flight
-	// threshold starts enough instances for them. It requires stateformat.Maintenance.
+	// threshold starts enough instances for them.
 	Held int `json:"held,omitempty"`
 }
 

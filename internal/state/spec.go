@@ -51,7 +51,7 @@ type Spec struct {
 	// Previews is nil without x-supervisor.previews.
 	Previews *Previews `json:"previews,omitempty"`
 	// Stays maps each service that a rollback has left as it was to the reason. Its definition is not the one
-	// in Source. It requires stateformat.Throughput.
+	// in Source.
 	Stays map[string]string `json:"stays,omitempty"`
 }
 
@@ -81,8 +81,7 @@ type Service struct {
 	// initial count, within the autoscaling bounds.
 	Replicas  int               `json:"replicas"`
 	Autoscale *autoscale.Policy `json:"autoscale,omitempty"`
-	// Idle is the time without work after which the service sleeps. It is 0 unless
-	// x-autoscale.min is 0, and requires stateformat.HostPool.
+	// Idle is the time without work after which the service sleeps. It is 0 unless x-autoscale.min is 0.
 	Idle time.Duration `json:"idle,omitempty"`
 	// Parking is nil if instances are never parked.
 	Parking *Parking `json:"parking,omitempty"`
@@ -98,15 +97,13 @@ type Service struct {
 	// OneHost services share data on a host among their instances, so all
 	// instances run on that host.
 	OneHost bool `json:"one_host,omitempty"`
-	// MountedFiles lists the writable host files of a service that is not
-	// stateful. The service may have changed them, so it stays on their host. It
-	// requires stateformat.Names.
+	// MountedFiles lists the writable host files of a service that is not stateful. The service may have
+	// changed them, so it stays on their host.
 	MountedFiles []string `json:"mounted_files,omitempty"`
-	// SharedMounts lists the sources with x-shared: any that the service reads, or writes to
-	// although it has a home. It is part of no hash, and requires stateformat.Stages.
+	// SharedMounts lists the sources with x-shared: any that the service reads, or writes to although it
+	// has a home. It is part of no hash.
 	SharedMounts []string `json:"shared_mounts,omitempty"`
-	// Global services run one instance on each eligible host, whatever Replicas
-	// is. It requires stateformat.Names.
+	// Global services run one instance on each eligible host, whatever Replicas is.
 	Global bool `json:"global,omitempty"`
 	// Declared is set if anonymous volumes were added to Container; see
 	// Cluster.WithStorage.
@@ -119,14 +116,13 @@ type Service struct {
 	// Drain is the time that a draining instance has to finish its requests.
 	Drain time.Duration `json:"drain"`
 	// ExplicitDrain reports whether the file sets drain to exactly DefaultDrain; see RequestDrain. It is part of
-	// no hash, and requires stateformat.Throughput.
+	// no hash.
 	ExplicitDrain bool `json:"explicit_drain,omitempty"`
 	// ExplicitGrace reports whether the file sets stop_grace_period to exactly
 	// DefaultStopGrace, which turns off the longer defaults; see GracePeriod. It is
 	// part of no hash and needs no format: older daemons always use that period.
 	ExplicitGrace bool `json:"explicit_grace,omitempty"`
-	// EndpointMode is deploy.endpoint_mode, or empty if the file does not set it. It
-	// requires stateformat.Names.
+	// EndpointMode is deploy.endpoint_mode, or empty if the file does not set it.
 	EndpointMode EndpointMode `json:"endpoint_mode,omitempty"`
 	// PullPolicy is pull_policy. It applies only while a file is deployed, so it is
 	// neither stored nor hashed.
@@ -137,7 +133,7 @@ type Service struct {
 	Placement Placement `json:"placement,omitzero"`
 	// Update configures how a new definition replaces the old one.
 	Update Update `json:"update,omitzero"`
-	// Rehearsal is nil if a rehearsal of the job has no limits. It requires stateformat.Migrations.
+	// Rehearsal is nil if a rehearsal of the job has no limits.
 	Rehearsal *RehearsalLimits `json:"rehearsal,omitempty"`
 }
 
@@ -162,8 +158,8 @@ type Update struct {
 	// addition to the start period of its own health check. Zero means
 	// DefaultReadyWithin.
 	ReadyWithin time.Duration `json:"ready_within,omitempty"`
-	// LockWait is how long a job's statement may wait for a table lock while other sessions wait
-	// behind it. Zero means no limit. It requires stateformat.Migrations.
+	// LockWait is how long a job's statement may wait for a table lock while other sessions wait behind
+	// it. Zero means no limit.
 	LockWait time.Duration `json:"lock_wait,omitempty"`
 }
 
@@ -255,8 +251,8 @@ type Dependency struct {
 	Healthy bool `json:"healthy,omitempty"`
 	// Completed requires a job to have completed.
 	Completed bool `json:"completed,omitempty"`
-	// Restart restarts the dependent after a release or an operator has replaced the
-	// dependency's instances. It requires stateformat.Names.
+	// Restart restarts the dependent after a release or an operator has replaced the dependency's
+	// instances.
 	Restart bool `json:"restart,omitempty"`
 }
 
@@ -270,7 +266,7 @@ type Database struct {
 	Address string `json:"address,omitempty"`
 	// Port is the container port of a database service.
 	Port int `json:"port,omitempty"`
-	// Standby requests a PostgreSQL standby on another host. It requires stateformat.Sealed.
+	// Standby requests a PostgreSQL standby on another host.
 	Standby bool `json:"standby,omitempty"`
 	// Backup and Login are set for an external database that has backups.
 	Backup *Backup `json:"backup,omitempty"`
@@ -335,16 +331,14 @@ type Container struct {
 	Ports      []Port   `json:"ports,omitempty"`
 	Expose     []string `json:"expose,omitempty"`
 	Mounts     []Mount  `json:"mounts,omitempty"`
-	// Files are written into the container before it starts. They require
-	// stateformat.Files.
+	// Files are written into the container before it starts.
 	Files       []File       `json:"files,omitempty"`
 	Networks    []Attachment `json:"networks,omitempty"`
 	Healthcheck *Healthcheck `json:"healthcheck,omitempty"`
 	Resources   Resources    `json:"resources"`
 	Settings    Settings     `json:"settings,omitzero"`
-	// PostStart and PreStop require stateformat.Work.
-	PostStart []Hook `json:"post_start,omitempty"`
-	PreStop   []Hook `json:"pre_stop,omitempty"`
+	PostStart   []Hook       `json:"post_start,omitempty"`
+	PreStop     []Hook       `json:"pre_stop,omitempty"`
 }
 
 // HasHome reports whether the service's data ties it to a host.

@@ -58,7 +58,7 @@ type Progress struct {
 	Left int `json:"left,omitempty"`
 	// Since is when the update last advanced. Deadlines count from it.
 	Since time.Time `json:"since"`
-	// Recycles reports whether an instance has exited cleanly during the update. It requires stateformat.Work.
+	// Recycles reports whether an instance has exited cleanly during the update.
 	Recycles bool `json:"recycles,omitempty"`
 }
 
@@ -138,13 +138,6 @@ type ResumeRollout struct {
 	By       string `json:"by"`
 	// AcceptErrors sets Release.AcceptErrors.
 	AcceptErrors bool `json:"accept_errors,omitempty"`
-}
-
-func (cmd ResumeRollout) format() int {
-	if cmd.AcceptErrors {
-		return stateformat.Calls
-	}
-	return stateformat.Stages
 }
 
 func (cmd ResumeRollout) apply(ch *change) error {
@@ -237,14 +230,7 @@ type SkipReleaseBackup struct {
 	Service  string `json:"service"`
 	Why      string `json:"why"`
 	// Later only postpones the backup; see Cluster.OwedBackup. It requires stateformat.SafeDefaults.
-	Later bool `json:"later,omitempty"`
-}
-
-func (cmd SkipReleaseBackup) format() int {
-	if cmd.Later {
-		return stateformat.SafeDefaults
-	}
-	return stateformat.Stages
+	Later bool `json:"later,omitempty" since:"23"`
 }
 
 func (cmd SkipReleaseBackup) apply(ch *change) error {

@@ -45,7 +45,7 @@ type StopService struct {
 	Service string `json:"service"`
 	By      string `json:"by"`
 	// Down marks the stop as part of a down. It requires stateformat.ExactDeploys.
-	Down bool `json:"down,omitempty"`
+	Down bool `json:"down,omitempty" since:"24"`
 }
 
 // StartService starts a service that is stopped or asleep, or a worker that has exited.

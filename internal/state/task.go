@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // TaskKind is an operation on a service's backups or data.
@@ -56,14 +54,13 @@ type Task struct {
 	// task.
 	Source string `json:"source,omitempty"`
 	Vacant bool   `json:"vacant,omitempty"`
-	// Storage lists the volumes and directories that a restore is replacing. No service
-	// that mounts them may run. It requires stateformat.Sealed.
+	// Storage lists the volumes and directories that a restore is replacing. No service that mounts them
+	// may run.
 	Storage []Mount `json:"storage,omitempty"`
 	// Transfer is what a move takes along.
 	Transfer Transfer `json:"transfer,omitzero"`
 	RestoreSteps
 	// AfterMigration is set if the task was accepted during a migration, and its host must wait for that.
-	// It requires stateformat.Throughput.
 	AfterMigration bool `json:"after_migration,omitempty"`
 }
 
@@ -78,8 +75,7 @@ func (t Task) Overtaken(c Cluster) string {
 	return fmt.Sprintf("revision %d became active before its backup was complete", t.Before)
 }
 
-// RestoreOptions selects what to restore and how to verify it first. It
-// requires stateformat.Operations.
+// RestoreOptions selects what to restore and how to verify it first.
 type RestoreOptions struct {
 	// Only is the single database to restore from the backup. The default is
 	// all.
@@ -91,9 +87,9 @@ type RestoreOptions struct {
 	From string `json:"from,omitempty"`
 	// SignedBy is the key that the manifest must be signed with.
 	SignedBy string `json:"signed_by,omitempty"`
-	// Empty makes a recovery start the service without data. It requires stateformat.Lifecycle.
+	// Empty makes a recovery start the service without data.
 	Empty bool `json:"empty,omitempty"`
-	// Join lets a move switch to the destination's copy of shared storage. It requires stateformat.Stages.
+	// Join lets a move switch to the destination's copy of shared storage.
 	Join bool `json:"join,omitempty"`
 }
 
@@ -104,10 +100,10 @@ type TaskResult struct {
 	// Error is empty on success. Detail is an additional description.
 	Error  string `json:"error,omitempty"`
 	Detail string `json:"detail,omitempty"`
-	// Jobs lists the jobs, such as migrations, that run again because the task has replaced a
-	// preview's data or is a recovery. It requires stateformat.Maintenance.
+	// Jobs lists the jobs, such as migrations, that run again because the task has replaced a preview's
+	// data or is a recovery.
 	Jobs []string `json:"jobs,omitempty"`
-	// Missing is set if the restored data needs other jobs. It requires stateformat.Avoidance.
+	// Missing is set if the restored data needs other jobs.
 	Missing *MissingMigrations `json:"missing_migrations,omitempty"`
 }
 
@@ -131,8 +127,8 @@ type BeginTask struct {
 	To      string   `json:"to,omitempty"`
 	By      string   `json:"by"`
 	Before  uint64   `json:"before,omitempty"`
-	// Policy is the revision whose retention has selected the backups of a prune. If it is set,
-	// the command is rejected once another revision is active. It requires stateformat.Stages.
+	// Policy is the revision whose retention has selected the backups of a prune. If it is set, the
+	// command is rejected once another revision is active.
 	Policy uint64 `json:"policy,omitempty"`
 	RestoreOptions
 	// Due is the due time of a scheduled run, and Next is the following one.
@@ -142,8 +138,7 @@ type BeginTask struct {
 	Next time.Time `json:"next,omitzero"`
 	// ForRollback is as in RestoreSteps.
 	ForRollback bool `json:"for_rollback,omitempty"`
-	// AfterMigration is as in Task. Once rejects the command if Cluster.AlreadyRestored. They require
-	// stateformat.Throughput.
+	// AfterMigration is as in Task. Once rejects the command if Cluster.AlreadyRestored.
 	AfterMigration bool `json:"after_migration,omitempty"`
 	Once           bool `json:"once,omitempty"`
 }
@@ -166,56 +161,13 @@ type FinishTask struct {
 	Damaged bool              `json:"damaged,omitempty"`
 	Bad     map[string]string `json:"bad,omitempty"`
 	Seconds float64           `json:"seconds,omitempty"`
-	// Fallback is the backup that a recovery restored because the task's first
-	// choice was damaged. It requires stateformat.Lifecycle.
+	// Fallback is the backup that a recovery restored because the task's first choice was damaged.
 	Fallback string `json:"fallback,omitempty"`
-	// Needs is the least disk space that another attempt needs, if a restore test had too little. It requires
-	// stateformat.DataFacts.
+	// Needs is the least disk space that another attempt needs, if a restore test had too little.
 	Needs int64 `json:"needs,omitempty"`
 	// Unchanged is a host's assurance that a failed restore has left the live data alone, although its swap
-	// was committed. It requires stateformat.Avoidance.
+	// was committed.
 	Unchanged bool `json:"unchanged,omitempty"`
-}
-
-func (cmd BeginTask) format() int {
-	if cmd.AfterMigration || cmd.Once {
-		return stateformat.Throughput
-	}
-	if cmd.ForRollback {
-		return stateformat.Avoidance
-	}
-	if cmd.Kind == TaskRecover && cmd.From != "" {
-		return stateformat.Checkouts
-	}
-	if cmd.Join || cmd.Policy != 0 {
-		return stateformat.Stages
-	}
-	if isPoint(cmd.Backup) {
-		return stateformat.Sealed
-	}
-	if isRestoreCheck(cmd.To) {
-		return stateformat.Lifecycle
-	}
-	if cmd.Empty {
-		return stateformat.Lifecycle
-	}
-	return operationsFormatIf(cmd.RestoreOptions != (RestoreOptions{}) || cmd.Kind.Relocates())
-}
-
-func (cmd FinishTask) format() int {
-	if cmd.Unchanged || (cmd.Record != nil && cmd.Record.Data != nil) {
-		return stateformat.Avoidance
-	}
-	if (cmd.Record != nil && cmd.Record.Store != "") || cmd.Needs != 0 {
-		return stateformat.DataFacts
-	}
-	if cmd.Record != nil && cmd.Record.Unrestorable != "" {
-		return stateformat.Lifecycle
-	}
-	if cmd.Fallback != "" {
-		return stateformat.Lifecycle
-	}
-	return operationsFormatIf(cmd.Record != nil && !cmd.Record.Proof.IsZero())
 }
 
 // TaskResultOf returns the result of a finished task.

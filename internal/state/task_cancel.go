@@ -6,8 +6,6 @@ import (
 	"time"
 )
 
-// The commands and fields in this file require stateformat.Throughput.
-
 // CancelTask ends a restore, a recovery or a move that has not committed.
 type CancelTask struct {
 	ID      string `json:"id"`

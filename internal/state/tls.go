@@ -36,23 +36,19 @@ type TLS struct {
 	EABKeyFile string `json:"eab_key_file,omitempty"`
 }
 
-// needsLifecycleFormat reports whether t has settings that older versions would drop.
-func (t *TLS) needsLifecycleFormat() bool { return t != nil && (t.Profile != "" || t.EABKeyID != "") }
-
 // DNS configures how challenge records are set: by a program or at a DNS
 // provider.
 type DNS struct {
 	// Exec is a program present on each host, with its leading arguments. It is
 	// also passed "present" or "cleanup", the record name and the record value.
-	Exec    []string `json:"exec,omitempty"`
-	RFC2136 *RFC2136 `json:"rfc2136,omitempty"`
-	// Cloudflare and Route53 require stateformat.Sealed.
+	Exec       []string    `json:"exec,omitempty"`
+	RFC2136    *RFC2136    `json:"rfc2136,omitempty"`
 	Cloudflare *Cloudflare `json:"cloudflare,omitempty"`
 	Route53    *Route53    `json:"route53,omitempty"`
 	// Wait is the delay between setting a record and validation by the CA.
 	Wait time.Duration `json:"wait,omitempty"`
-	// Wildcards lists lowercase names, such as "*.preview.example.com", whose certificates are
-	// ordered although no service has them. It requires stateformat.HostPool.
+	// Wildcards lists lowercase names, such as "*.preview.example.com", whose certificates are ordered
+	// although no service has them.
 	Wildcards []string `json:"wildcards,omitempty"`
 }
 

@@ -12,7 +12,7 @@ import (
 // target of a mount is in it, the copy is matched by that target instead of the source.
 const TransferDir = "/supervisord-data"
 
-// Transfer is what a move takes to another host. It requires stateformat.Stages.
+// Transfer is what a move takes to another host.
 type Transfer struct {
 	// With lists the other services that move, including removed ones whose storage is still mounted.
 	With []string `json:"with,omitempty"`

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Storage is a volume or host directory in which a service stores data. A record
@@ -29,7 +27,7 @@ type Storage struct {
 	Since time.Time `json:"since,omitzero"`
 	// Served is set once an instance has been ready with the storage.
 	Served bool `json:"served,omitempty"`
-	// Writer is the server that last wrote to the storage. It requires stateformat.DataFacts.
+	// Writer is the server that last wrote to the storage.
 	Writer StorageWriter `json:"writer,omitzero"`
 	// Filled is set once a database's data directory has contained files. CheckedBy
 	// is the ID of the last instance for which that was checked.
@@ -142,8 +140,7 @@ func (c Cluster) StorageWithin(host string, places []Mount) []Storage {
 	})
 }
 
-// RecordStorage reports the writable mounts of an instance's container. It
-// requires stateformat.Lifecycle.
+// RecordStorage reports the writable mounts of an instance's container.
 type RecordStorage struct {
 	ID     string  `json:"id"`
 	Mounts []Mount `json:"mounts"`
@@ -176,7 +173,7 @@ func (s Service) dataDirectories() []string {
 // NeedsRecord reports whether RecordStorage would change the state for an
 // instance whose container has these mounts.
 func (c Cluster) NeedsRecord(i Instance, mounts []Mount) bool {
-	if len(mounts) == 0 || !c.Supports(stateformat.Lifecycle) {
+	if len(mounts) == 0 {
 		return false
 	}
 	for _, found := range c.storageIn(i, mounts) {
@@ -333,8 +330,7 @@ func (ch *change) bindStorage() {
 	ch.eachProject(func() { ch.Spec = ch.WithStorage(ch.Spec) })
 }
 
-// ReportStorage reports what a host found when it checked recorded storage. It
-// requires stateformat.Lifecycle.
+// ReportStorage reports what a host found when it checked recorded storage.
 type ReportStorage struct {
 	// Key is the record's key.
 	Key     string       `json:"key"`
@@ -357,8 +353,8 @@ func (cmd ReportStorage) apply(ch *change) error {
 	return nil
 }
 
-// ForgetStorage removes the records of a volume or directory, so that its service
-// starts with new storage. It deletes no data, and requires stateformat.Lifecycle.
+// ForgetStorage removes the records of a volume or directory, so that its service starts with new
+// storage.
 type ForgetStorage struct {
 	Host   string `json:"host"`
 	Source string `json:"source"`

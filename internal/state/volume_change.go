@@ -155,7 +155,7 @@ func (c Cluster) heldStorage(service string) []Storage {
 	if len(c.storageOf(service)) > 0 || !placed {
 		return c.currentStorage(service)
 	}
-	couldRecord := c.Supports(stateformat.Lifecycle) && !scale.Stopped() && !c.unreported(service)
+	couldRecord := !scale.Stopped() && !c.unreported(service)
 	if couldRecord {
 		return c.currentStorage(service)
 	}

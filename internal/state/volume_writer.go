@@ -18,7 +18,7 @@ type StorageWriter struct {
 	Directory string `json:"directory,omitempty"`
 	// Volatile is set if the server was configured to save nothing.
 	Volatile bool `json:"volatile,omitempty"`
-	// Definition is the hash of the instance's definition. It requires stateformat.Avoidance.
+	// Definition is the hash of the instance's definition.
 	Definition string `json:"definition,omitempty"`
 	// Instance is the server's instance, or empty after a restore. Index is the Raft log index of the record.
 	Instance string `json:"instance,omitempty"`

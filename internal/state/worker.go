@@ -145,8 +145,8 @@ func (ch jobs) resumeWorker(service string) bool {
 	return true
 }
 
-// ResumeWorker clears the completion mark of a worker that must keep running: it has
-// been scaled out, or a rollback before stateformat.Lifecycle set the mark. It requires stateformat.Lifecycle.
+// ResumeWorker clears the completion mark of a worker that must keep running: it has been scaled out, or a
+// rollback before stateformat.Lifecycle set the mark.
 type ResumeWorker struct {
 	Service string `json:"service"`
 }

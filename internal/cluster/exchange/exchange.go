@@ -151,10 +151,9 @@ type LogQuery struct {
 	// empty for an instance's log.
 	Nginx string `json:"nginx,omitempty"`
 	Host  string `json:"host,omitempty"`
-	// Failed is the name of a failed instance whose log Host has saved. It requires
-	// stateformat.Names.
+	// Failed is the name of a failed instance whose log Host has saved.
 	Failed string `json:"failed,omitempty"`
-	// Stopped is like Failed, for an instance that was removed without failing. It requires stateformat.Capacity.
+	// Stopped is like Failed, for an instance that was removed without failing.
 	Stopped string `json:"stopped,omitempty"`
 	// Service, if set, limits nginx's lines to the requests for that service.
 	Service string `json:"service,omitempty"`

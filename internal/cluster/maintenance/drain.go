@@ -10,7 +10,6 @@ import (
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // The functions in this file are pure.
@@ -144,7 +143,7 @@ func unsafeDatabase(c state.Cluster, h state.Host) string {
 // leavingReceiver returns a WAL chain that a permanently drained host receives until its successor can be
 // restored, or "". Removing the host earlier would leave a gap in the archive.
 func leavingReceiver(c state.Cluster, h state.Host) string {
-	if !h.Draining || !h.DrainedAt.IsZero() || c.Maintenance.Holds(h.Name) || !c.Supports(stateformat.Maintenance) {
+	if !h.Draining || !h.DrainedAt.IsZero() || c.Maintenance.Holds(h.Name) {
 		return ""
 	}
 	for a := range c.Archives.Values() {

@@ -148,7 +148,7 @@ const LeaveLimit = time.Minute
 func (h Host) Leave(ctx context.Context, delay func()) error {
 	c, _ := h.Cluster.Current()
 	announce := state.AnnounceReboot{Host: h.Name, Boot: h.System.Facts().Boot}
-	if announce.Boot == "" || c.InPool(h.Name) || c.CanPropose(announce) != nil || !h.Cluster.Connected() {
+	if announce.Boot == "" || c.InPool(h.Name) || !h.Cluster.Connected() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, LeaveLimit)

@@ -12,7 +12,6 @@ import (
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
@@ -84,10 +83,8 @@ func (h JoinHandler) admit(ctx context.Context, b admitBody) (admitAnswer, error
 		return admitAnswer{}, fmt.Errorf("certificate: %w", err)
 	}
 	admission := state.Admit{Token: token.ID, Server: b.Server, Host: b.Host}
-	if c.Supports(stateformat.Operations) {
-		if admission.Serial, admission.Expires, err = serialAndExpiry(cert); err != nil {
-			return admitAnswer{}, fmt.Errorf("certificate: %w", err)
-		}
+	if admission.Serial, admission.Expires, err = serialAndExpiry(cert); err != nil {
+		return admitAnswer{}, fmt.Errorf("certificate: %w", err)
 	}
 	// This host's state may be stale, so let the Raft log validate the token.
 	// No certificate is handed out unless it is recorded in the log.

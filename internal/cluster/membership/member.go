@@ -14,7 +14,6 @@ import (
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
@@ -255,7 +254,7 @@ func (m *Member) certify(ctx context.Context, c state.Cluster) error {
 		}
 	}
 	_, known := c.HostCertificates.Get(serial)
-	if _, member := c.HostOfServer(m.Self.Server); known || !member || !c.Supports(stateformat.Operations) {
+	if _, member := c.HostOfServer(m.Self.Server); known || !member {
 		return nil
 	}
 	return m.Cluster.Propose(ctx, state.KeepHostCertificate{Serial: serial, Server: m.Self.Server, Expires: expires})

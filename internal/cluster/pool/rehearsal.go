@@ -55,10 +55,7 @@ func (t *term) rehearse(ctx context.Context, m state.Machine, p *progress) state
 	end, over := cmd.(state.DeleteMachine)
 	keepable := over && exists && t.mayKeep()
 	if keepable && (end.Failed || m.NextCheck(t.c) == "") {
-		// A host of an earlier version may have joined since the request.
-		if keep := m.KeepOr(end); t.c.CanPropose(keep) == nil {
-			return keep
-		}
+		return m.KeepOr(end)
 	}
 	return cmd
 }

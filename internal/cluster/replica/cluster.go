@@ -13,7 +13,6 @@ import (
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
@@ -108,6 +107,9 @@ func (c *Cluster) Accept(ctx context.Context, proposal []byte) (exchange.Receipt
 	if err != nil {
 		return exchange.Receipt{}, err
 	}
+	if err := state.CheckRegistrations(p.Commands); err != nil {
+		return exchange.Receipt{}, err
+	}
 	data, err := state.Encode(c.stamp(p))
 	if err != nil {
 		return exchange.Receipt{}, err
@@ -152,7 +154,7 @@ func (c *Cluster) register(ctx context.Context) error {
 		if c.Settled() && c.Stats().Leader == "" {
 			c.behind.Store(true)
 		}
-		if h, _ := now.Hosts.Get(c.self.Name); !c.Settled() || c.behind.Load() || !c.registration(now).Describes(h) {
+		if h, _ := now.Hosts.Get(c.self.Name); !c.Settled() || c.behind.Load() || !c.self.Describes(h) {
 			err := c.registerOnce(ctx)
 			if err != nil && !failing && !c.behind.Load() && ctx.Err() == nil {
 				c.log.WarnContext(ctx, "cannot register this host, retrying", "err", err)
@@ -173,19 +175,8 @@ func (c *Cluster) register(ctx context.Context) error {
 	}
 }
 
-// registration returns c.self without the fields that some hosts would drop. A host
-// must be able to register in any cluster.
-func (c *Cluster) registration(now state.Cluster) state.RegisterHost {
-	self := c.self
-	if !now.Supports(stateformat.Lifecycle) {
-		self.Platform = ""
-	}
-	return self
-}
-
 func (c *Cluster) registerOnce(ctx context.Context) error {
-	now, _ := c.Current()
-	index, err := c.propose(ctx, c.registration(now))
+	index, err := c.propose(ctx, c.self)
 	if index > 0 {
 		// A rejected entry also proves that this host has caught up.
 		if err := c.Await(ctx, index); err != nil {

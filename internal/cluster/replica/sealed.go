@@ -62,7 +62,7 @@ func (r *Replica) open(cmds []state.Command) error {
 
 // seal encrypts the commands that contain a spec, if all hosts can open them.
 func (r *Replica) seal(ctx context.Context, c state.Cluster, cmds []state.Command) ([]state.Command, error) {
-	if r.keys == nil || r.keys.Shared == nil || !slices.ContainsFunc(cmds, state.NeedsSealing) || c.CanPropose(state.SealedCommand{}) != nil {
+	if r.keys == nil || r.keys.Shared == nil || !slices.ContainsFunc(cmds, state.NeedsSealing) {
 		return cmds, nil
 	}
 	key, err := r.keys.Shared(ctx)

@@ -22,7 +22,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Server is an observation of the PostgreSQL server on this host.
@@ -251,8 +250,6 @@ func (t turn) recordFault(fault state.Fault, reason string) Action {
 	}
 	t.complained = t.Now
 	a := t.step(state.StepError, reason)
-	if t.Cluster.Supports(stateformat.HostProofs) {
-		a.Step.Fault = fault
-	}
+	a.Step.Fault = fault
 	return a
 }

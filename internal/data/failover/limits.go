@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // A standby is started with state.Pair.Limits. The primary's host maintains them. If it fails
@@ -24,7 +23,7 @@ func (t turn) reportLimits() Action {
 	if s, _ := t.sender(); t.pair.Standby.Host != "" && s.Replayed < t.started {
 		limits = limits.Max(t.pair.Limits)
 	}
-	if limits == t.pair.Limits || !t.Cluster.Supports(stateformat.Checkouts) {
+	if limits == t.pair.Limits {
 		return Action{}
 	}
 	a := t.step(state.StepLimits, "")
@@ -37,7 +36,7 @@ func (t turn) neededLimits() state.ServerLimits { return t.pair.Limits.Max(t.con
 
 // raiseLimits restarts a standby whose limits are too low.
 func (t turn) raiseLimits() Action {
-	if !t.Cluster.Supports(stateformat.Checkouts) || (t.up && !t.Server.Recovery) {
+	if t.up && !t.Server.Recovery {
 		return Action{}
 	}
 	needed := t.neededLimits()

@@ -6,7 +6,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // A primary sends only WAL that is on its disk, so no crash leaves it behind what its standby has
@@ -22,7 +21,7 @@ func (t turn) reportReached() Action {
 	// Only the state tells, because a proposal to a leader that has died with the primary could delay a failover.
 	following := t.pair.Standby.Streaming && primary.Phase == state.Ready && !t.Cluster.OnLostHost(primary)
 	due := t.Server.Replayed > t.pair.Standby.Reached && t.Now.Sub(t.reported) >= reachedEvery
-	if !t.up || following || !due || !t.Cluster.Supports(stateformat.Avoidance) {
+	if !t.up || following || !due {
 		return Action{}
 	}
 	t.reported = t.Now
@@ -42,9 +41,6 @@ func (t turn) observeReplay(s postgres.Sender) (behind bool) {
 
 // reportRewind stops a primary that is behind its standby.
 func (t turn) reportRewind() Action {
-	if !t.Cluster.Supports(stateformat.Avoidance) {
-		return t.recordError("the primary is behind its standby, so its data has gone back in time")
-	}
 	return t.step(state.StepRewound, "")
 }
 

@@ -1,12 +1,10 @@
 package failover
 
 import (
-	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -58,13 +56,7 @@ func (t turn) prepareHandOver() Action {
 const unfitPrefix = "the standby cannot take over: "
 
 // unfit returns the recorded reason why the standby could not be promoted, or "".
-func (t turn) unfit() string {
-	// Hosts with an older format have only the error to exchange it.
-	if why, found := strings.CutPrefix(t.pair.Error, unfitPrefix); found && !t.Cluster.Supports(stateformat.Checkouts) {
-		return why
-	}
-	return t.pair.Standby.Unfit
-}
+func (t turn) unfit() string { return t.pair.Standby.Unfit }
 
 // reportFitness records or clears the reason why the standby could not be promoted. The
 // primary's host then ends synchronous replication, so a failover that is due stays possible.
@@ -90,15 +82,10 @@ func (t turn) reportFitness() Action {
 	case stalled:
 		why = "it neither connects to the primary nor replays WAL; see its log"
 	}
-	switch {
-	case why == t.unfit():
+	if why == t.unfit() {
 		return Action{}
-	case t.Cluster.Supports(stateformat.Checkouts):
-		return t.step(state.StepFitness, why)
-	case why == "":
-		return t.step(state.StepError, "")
 	}
-	return t.recordError(unfitPrefix + why)
+	return t.step(state.StepFitness, why)
 }
 
 func (t turn) build() Action {

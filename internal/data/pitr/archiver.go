@@ -18,7 +18,6 @@ import (
 	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/host/helpers"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Cluster provides this host's view of the cluster.
@@ -137,7 +136,7 @@ func (v *Archiver) addServerWork(all map[string]func(context.Context), c state.C
 	}
 	settings := c.For(name).Spec.ContinuousOf(name)
 	standby, _ := c.StandbyOf(name)
-	if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 && c.Supports(stateformat.Stages) {
+	if standby.Host == v.Host && standby.Phase == state.Ready && len(a.Chains) > 0 {
 		all["standby "+standby.Container] = (&slotKeeper{Archiver: v, service: name, container: standby.Container}).runStandby
 	}
 	if settings == nil && !a.Server.Installed {

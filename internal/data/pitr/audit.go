@@ -10,7 +10,6 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/data/witness"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // auditEvery is the interval between searches for missing files, and auditRetry the interval after a failure.
@@ -32,7 +31,7 @@ func auditInterval(c state.Cluster, service string, h state.Chain, host string) 
 	absent := slices.ContainsFunc(h.Bases, func(b state.BaseBackup) bool { return b.Absent && !b.Expired }) ||
 		slices.ContainsFunc(h.Gaps, func(g state.WALGap) bool { return g.Absent })
 	switch {
-	case len(h.Bases) == 0 || !c.Supports(stateformat.DataFacts):
+	case len(h.Bases) == 0:
 	case keeperOf(c, service, h) == host:
 		return auditEvery
 	case absent && h.InBuckets() && witness.StandsIn(c, service, host):

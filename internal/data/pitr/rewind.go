@@ -7,7 +7,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // chainAhead returns an open chain that can restore WAL that a server has lost. The state must have
@@ -126,5 +125,5 @@ func (u *uploader) serverStatus(ctx context.Context, c state.Cluster) (postgres.
 
 // canUndoRewind reports whether a database should stop so that it can be restored from a chain.
 func canUndoRewind(c state.Cluster, h state.Chain) bool {
-	return h.Open() && len(h.Bases) > 0 && c.Supports(stateformat.Avoidance)
+	return h.Open() && len(h.Bases) > 0
 }

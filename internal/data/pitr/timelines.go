@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // A chain survives a promotion because the standby has a slot of the same name, which retains the
@@ -73,7 +72,7 @@ func (t *slotKeeper) follow(ctx context.Context, c state.Cluster, p *server, f f
 		held, exists := f.Slots.Get(SlotName(h.ID))
 		from := currentSource(h)
 		promoted := h.Open() && f.System == from.System && f.Timeline > from.Timeline
-		if !promoted || !exists || held.Lost || held.Retained > limit || !c.Supports(stateformat.Stages) {
+		if !promoted || !exists || held.Lost || held.Retained > limit {
 			continue
 		}
 		text, err := ask[string](ctx, p, fmt.Sprintf("SELECT to_json(pg_read_file('pg_wal/%08X.history'));", f.Timeline))

@@ -11,7 +11,6 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/data/witness"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // backup takes a task's backup. If the daemon restarted after completing the
@@ -131,22 +130,18 @@ func record(c state.Cluster, m backup.Manifest, signer backup.Signer, copies []b
 		Size: m.Size, DumpSize: m.DumpSize, Tables: len(m.Content.Tables), Rows: m.Content.Rows(),
 		Encrypted: len(m.Recipients) > 0, Copies: []string{},
 	}
-	if c.Supports(stateformat.Operations) {
-		var err error
-		if r.Proof, err = m.Proof(); err != nil {
-			return nil, err
-		}
-		for _, d := range m.Content.Databases {
-			r.Databases = append(r.Databases, d.Name)
-		}
-		r.Signer = signer.String()
-		r.Databases = truncateList(r.Databases)
-		r.Left = truncateList(m.Content.Left)
+	var err error
+	if r.Proof, err = m.Proof(); err != nil {
+		return nil, err
 	}
-	if c.Supports(stateformat.Lifecycle) {
-		r.Drop = c.DropIn(*r, !slices.ContainsFunc(m.Content.Tables, func(t backup.Table) bool { return t.Uncounted }))
+	for _, d := range m.Content.Databases {
+		r.Databases = append(r.Databases, d.Name)
 	}
-	if c.Supports(stateformat.DataFacts) && c.Spec.BackupOf(m.Service).HasRemoteTarget() {
+	r.Signer = signer.String()
+	r.Databases = truncateList(r.Databases)
+	r.Left = truncateList(m.Content.Left)
+	r.Drop = c.DropIn(*r, !slices.ContainsFunc(m.Content.Tables, func(t backup.Table) bool { return t.Uncounted }))
+	if c.Spec.BackupOf(m.Service).HasRemoteTarget() {
 		r.Store = c.Spec.Backup.Store()
 	}
 	for _, c := range copies {

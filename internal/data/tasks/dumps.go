@@ -15,7 +15,6 @@ import (
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/base/tempname"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // take runs a backup job.
@@ -128,9 +127,7 @@ func (k dumpKind) noteUnrestorable(ctx context.Context, c state.Cluster, db dump
 	switch err := dump.CheckRestore(ctx, db, content); {
 	case errors.Is(err, dump.ErrCannotRestore):
 		cmd.Detail += "; " + errorSummary(err)
-		if c.Supports(stateformat.Lifecycle) {
-			cmd.Record.Unrestorable = errorSummary(err)
-		}
+		cmd.Record.Unrestorable = errorSummary(err)
 	case err != nil && !errors.Is(err, dump.ErrReplica):
 		k.Log.WarnContext(ctx, "cannot check whether the backup can be restored", "backup", cmd.Record.ID, "err", err)
 	}

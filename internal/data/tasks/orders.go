@@ -60,7 +60,7 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 		return state.Task{}, conflict("revision %d is already active", active)
 	}
 	cmd := state.BeginTask{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, RestoreOptions: o.RestoreOptions, By: o.By, Before: o.Before}
-	cmd.Once = o.Kind == state.TaskRestore && !o.Again && c.Supports(stateformat.Throughput)
+	cmd.Once = o.Kind == state.TaskRestore && !o.Again
 	if o.Kind.Relocates() {
 		// The destination is already the task's host.
 		cmd.To = ""
@@ -73,11 +73,8 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	}
 	cmd.AfterMigration = b.orderedTask(c, o, service, host).AfterMigration
 	before := c.Index
-	cmds := []state.Command{cmd}
-	if c.Supports(stateformat.Lifecycle) {
-		// An operator never waits for a scheduled restore test.
-		cmds = []state.Command{state.PostponeRestoreTest{Service: service}, cmd}
-	}
+	// An operator never waits for a scheduled restore test.
+	cmds := []state.Command{state.PostponeRestoreTest{Service: service}, cmd}
 	if err = b.Runner.Cluster.Propose(ctx, cmds...); errors.Is(err, state.ErrRefused) {
 		// Another operation may have started since the check.
 		c, _ = b.Runner.Cluster.Current()
@@ -107,7 +104,7 @@ func (b Orders) repeatedRestore(c state.Cluster, o exchange.TaskOrder) (state.Ta
 // orderedTask returns the task of an order, as far as its operations depend on it.
 func (b Orders) orderedTask(c state.Cluster, o exchange.TaskOrder, service, host string) state.Task {
 	t := state.Task{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, By: o.By, Before: o.Before}
-	t.AfterMigration = o.AfterMigration && (o.Kind == state.TaskBackup || o.Kind == state.TaskRestore) && c.Supports(stateformat.Throughput)
+	t.AfterMigration = o.AfterMigration && (o.Kind == state.TaskBackup || o.Kind == state.TaskRestore)
 	// If the task cannot wait for the migration, the request does.
 	waits, err := c.AwaitsMigration(t, b.Runner.Cluster.Now())
 	t.AfterMigration = waits && err == nil
@@ -134,7 +131,7 @@ func runningRestore(c state.Cluster, o exchange.TaskOrder) (state.Task, bool) {
 
 // checkTurn returns an error if an order must wait for another operation.
 func (b Orders) checkTurn(c state.Cluster, o exchange.TaskOrder, service, host string) error {
-	if running, _ := c.Tasks.Get(service); running.IsScheduledRestoreTest() && c.Supports(stateformat.Lifecycle) {
+	if running, _ := c.Tasks.Get(service); running.IsScheduledRestoreTest() {
 		// The order postpones the test.
 		c.Tasks = c.Tasks.Delete(service)
 	}

@@ -11,19 +11,16 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // newestFirst returns the backup that a recovery on a host tries first, and the
 // older ones to fall back to. The host must be able to read at least one.
 func newestFirst(c state.Cluster, service, host string) (first string, older []string) {
 	all := c.RecoveryBackups(service, host)
-	if c.Supports(stateformat.Lifecycle) {
-		// A recovery never changes between dumps and a continuous backup on its own.
-		for _, r := range all[1:] {
-			if !replays(all[0].ID) && !replays(r.ID) {
-				older = append(older, r.ID)
-			}
+	// A recovery never changes between dumps and a continuous backup on its own.
+	for _, r := range all[1:] {
+		if !replays(all[0].ID) && !replays(r.ID) {
+			older = append(older, r.ID)
 		}
 	}
 	return all[0].ID, older

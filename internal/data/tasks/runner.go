@@ -21,7 +21,6 @@ import (
 	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Cluster provides this host's view of the cluster.
@@ -309,7 +308,7 @@ func (r *Runner) do(ctx context.Context, c state.Cluster, w *work) (cmd state.Fi
 	}
 	if err != nil {
 		cmd.Error = errorSummary(err)
-		if full, ok := errors.AsType[*diskspace.Error](err); ok && t.Kind == state.TaskRestoreTest && c.Supports(stateformat.DataFacts) {
+		if full, ok := errors.AsType[*diskspace.Error](err); ok && t.Kind == state.TaskRestoreTest {
 			cmd.Needs = full.Needs
 		}
 		_, inDoubt := errors.AsType[doubtful](err)

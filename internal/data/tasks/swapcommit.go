@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // This file obtains the cluster's consent before a restore replaces live data.
@@ -30,7 +29,7 @@ func AwaitSwapCommit(ctx context.Context, cluster SwapCluster, t state.Task) err
 		switch {
 		case now.ID != t.ID:
 			return fmt.Errorf("task %s was canceled", t.ID)
-		case now.Irrevocable(), !now.ForRollback && !c.Supports(stateformat.Avoidance):
+		case now.Irrevocable():
 			return nil
 		case now.Loaded.IsZero():
 			// After any other error, the outcome shows in the state.

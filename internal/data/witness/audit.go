@@ -11,7 +11,6 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Stored returns the IDs of the backups in a place that have both a manifest and an archive.
@@ -40,9 +39,6 @@ func Stored(ctx context.Context, t backup.Target, p backup.Place) (map[string]bo
 // from the manifests. c must be from before the call, so that it has no backup that the listing lacks
 // for being too new. If the target cannot be listed, the state does not change.
 func (w Witness) Audit(ctx context.Context, c state.Cluster, service string, t backup.Target) error {
-	if !c.Supports(stateformat.DataFacts) {
-		return nil
-	}
 	place := backup.Place{Cluster: c.ID, Service: service}
 	stored, err := Stored(ctx, t, place)
 	if err != nil {

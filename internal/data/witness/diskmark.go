@@ -15,7 +15,6 @@ import (
 	"github.com/supervisord/supervisord/internal/base/durable"
 	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // This file detects that a host's disk has gone back in time, as it does if the host is
@@ -85,7 +84,7 @@ func (m *Marker) Connected() bool {
 func (m *Marker) isBehind(c state.Cluster) bool {
 	h, _ := c.Hosts.Get(m.host)
 	stored := m.stored.Load()
-	return stored != nil && *stored < h.DiskMark && c.Supports(stateformat.Avoidance)
+	return stored != nil && *stored < h.DiskMark
 }
 
 // Step maintains the mark.
@@ -114,7 +113,7 @@ func (m *Marker) mark(ctx context.Context, c state.Cluster) error {
 		return home.Host == m.host || p.Standby.Host == m.host
 	})
 	// The state of a single host goes back with its disk.
-	if !hasData || len(c.PermanentHosts()) < 2 || !c.Supports(stateformat.Avoidance) {
+	if !hasData || len(c.PermanentHosts()) < 2 {
 		return nil
 	}
 	next := h.DiskMark + 1

@@ -12,7 +12,6 @@ import (
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -37,7 +36,7 @@ func (w Witness) Watch(ctx context.Context) {
 		if settled {
 			wait = checkEvery
 			for _, service := range w.watched(c) {
-				input := fmt.Sprint(c.BackupSettingsOf(service), c.For(service).Spec.BackupOf(service).To, c.Supports(stateformat.DataFacts))
+				input := fmt.Sprint(c.BackupSettingsOf(service), c.For(service).Spec.BackupOf(service).To)
 				check := w.checkService
 				if StandsIn(c, service, w.Host) {
 					check = w.findAbsent
@@ -70,9 +69,6 @@ func StandsIn(c state.Cluster, service, host string) bool {
 
 // watched returns the services whose backups this host takes, or whose absent backups it looks for.
 func (w Witness) watched(c state.Cluster) []string {
-	if !c.Supports(stateformat.Stages) {
-		return nil
-	}
 	return slices.DeleteFunc(c.BackedUp(), func(service string) bool {
 		if StandsIn(c, service, w.Host) {
 			return !slices.ContainsFunc(slices.Collect(c.BackupsOf(service)), func(r state.BackupRecord) bool { return len(r.Absent) > 0 })

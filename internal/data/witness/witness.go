@@ -82,7 +82,7 @@ const claimRetry = time.Second
 // support ledgers, it does nothing.
 func (w Witness) Claim(ctx context.Context, service, id string) error {
 	cmd := state.ClaimBackup{Service: service, ID: id, Host: w.Host, Machine: w.Machine}
-	done := func() bool { c, _ := w.Cluster.Current(); return cmd.In(c) || c.CanPropose(cmd) != nil }
+	done := func() bool { c, _ := w.Cluster.Current(); return cmd.In(c) }
 	for !done() {
 		err := w.Cluster.Propose(ctx, cmd)
 		if errors.Is(err, state.ErrRefused) {

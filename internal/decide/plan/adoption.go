@@ -37,10 +37,6 @@ func adoptionUndecided(c state.Cluster, s state.Service) string {
 		// The service already has instances.
 		return ""
 	}
-	if c.CanPropose(state.Survey{}) != nil {
-		// Hosts cannot report until all have been upgraded.
-		return ""
-	}
 	for h := range c.Hosts.Values() {
 		if h.Surveys && h.Surveyed != c.Spec.Project && !h.IsLost() && !c.InPool(h.Name) {
 			return fmt.Sprintf("waiting for host %s to report what docker compose runs there", h.Name)

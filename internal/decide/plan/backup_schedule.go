@@ -9,16 +9,11 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // scheduleBackups starts the due backups, restore tests and prunes, and fails the tasks
 // of lost hosts.
 func scheduleBackups(d *draft) {
-	if !d.Cluster.Supports(stateformat.Tasks) {
-		// Hosts on older versions could not apply these commands.
-		return
-	}
 	endStrandedTasks(d)
 	for _, name := range d.Cluster.Spec.BackedUp() {
 		policy := *d.Cluster.Spec.BackupOf(name)
@@ -344,9 +339,7 @@ func (s backupSchedule) prune(line state.BackupLine) bool {
 		return false
 	}
 	cmd := state.BeginTask{Kind: state.TaskPrune, Service: s.name, By: "schedule"}
-	if s.Cluster.Supports(stateformat.Stages) {
-		cmd.Policy = s.Cluster.Spec.Revision
-	}
+	cmd.Policy = s.Cluster.Spec.Revision
 	for _, e := range s.Cluster.ExpiredBackups(s.name, s.Now) {
 		if e.Hold != "" {
 			s.wakeFor(e.Until, state.Streak{})

@@ -5,7 +5,6 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // recordCapacity replicates a service's capacity estimate, unless it has only drifted slightly.
@@ -15,9 +14,6 @@ func (r *round) recordCapacity(scale state.Scale) {
 	stored := scale.Capacity
 	if math.Abs(learned.Estimate.Cores-stored.Estimate.Cores) <= tolerance*stored.Estimate.Cores {
 		stored.Estimate.Cores = learned.Estimate.Cores
-	}
-	if !r.Cluster.Supports(stateformat.Throughput) {
-		learned.Estimate.Requests = 0
 	}
 	if math.Abs(learned.Estimate.Requests-stored.Estimate.Requests) <= tolerance*stored.Estimate.Requests {
 		stored.Estimate.Requests = learned.Estimate.Requests

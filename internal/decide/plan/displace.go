@@ -44,7 +44,7 @@ func (r *round) displace(s state.Service, predecessors ...state.Instance) bool {
 	}
 	for _, v := range d.victims {
 		// A project token may read the reason, so it names no service of the main project.
-		r.do(urgentDrain(r.Cluster, v.Instance, "the main project needs its memory"), s.Name+" needs its memory")
+		r.do(urgentDrain(v.Instance, "the main project needs its memory"), s.Name+" needs its memory")
 	}
 	room := r.free[d.host]
 	room.take(s.Name, s)

@@ -137,7 +137,7 @@ func (r *round) reclaim(host, service string, memory int64) bool {
 	slices.SortStableFunc(victims, func(a, b state.Instance) int { return evictionOrder(r.Cluster, a, b) })
 	for _, i := range victims {
 		// A preview's token may read the reason, so it names no service of another project.
-		drain := urgentDrain(r.Cluster, i, "a permanent project needs its memory")
+		drain := urgentDrain(i, "a permanent project needs its memory")
 		if missing > 0 && held[i.ID] > 0 && r.do(drain, service+" needs its memory") {
 			missing -= held[i.ID]
 			room.limit = previewLimit{room.available(""), r.Now.Add(previewCooldown)}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // chooseHost is Rooms.Choose on the home of a service's storage group. The first instance of a
@@ -114,9 +113,6 @@ func canMove(c state.Cluster, s state.Service, source state.Host, o TaskOrder) e
 				lost.Mount().Place(), lost.Service, lost.Host),
 			Hint: fmt.Sprintf("restore the files first, or give them up: supervisord volumes forget %s --host %s", lost.Source, lost.Host),
 		}
-	case !c.Supports(stateformat.Stages) && (s.OneHost || s.Once() || len(c.Spec.StorageGroupOf(s.Name)) > 1):
-		return unavailable("the data of %s belongs to a job, or to several instances or services; "+
-			"upgrade all hosts before you move it", s.Name)
 	}
 	if err := canJoin(c, t, o.Join); err != nil {
 		return err

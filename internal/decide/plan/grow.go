@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // grow places the missing instances, plus the surge while a stateless service's
@@ -158,9 +157,8 @@ func (r *round) placeOn(s state.Service, host, why string) bool {
 	}
 	cmd := state.Place{Service: s.Name, Slot: freeSlot(r.Cluster, s), Host: host, Revision: s.Hash, Why: why}
 	cmd.Fallback = s.Hash != r.Cluster.Spec.Services[s.Name].Hash
-	if scale, _ := r.Cluster.Scales.Get(s.Name); r.Cluster.Supports(stateformat.Facts) {
-		cmd.Desired = scale.Wanted()
-	}
+	scale, _ := r.Cluster.Scales.Get(s.Name)
+	cmd.Desired = scale.Wanted()
 	if !r.do(cmd, why) {
 		// A stateful predecessor is still leaving.
 		r.Pending[s.Name] = waitingForPredecessor

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // runJob places a job: a single instance, once per release, and never alongside
@@ -151,9 +150,6 @@ func clearJob(d *draft, s state.Service, run state.JobRun) {
 		case i.Phase == state.Done && (isDueAgain(d.Cluster, s, run) || h.Draining):
 			d.do(state.Drain{ID: i.ID, Why: "it belongs to a finished run"}, "an earlier run")
 		case !i.Active() || mustFinishRunning(d.Cluster, i):
-		case i.Role == state.RoleJob && i.Phase == state.Assigned && h.Format < stateformat.Stages && !isStartable(d.Cluster, i):
-			// An older host neither starts such a run nor reports that.
-			d.do(state.Drain{ID: i.ID, Why: "it belongs to an earlier release"}, "an earlier run")
 		case i.Role != state.RoleJob && s.Once():
 			d.do(state.Drain{ID: i.ID, Why: "the service has become a job"}, "an earlier run")
 		}
@@ -166,10 +162,6 @@ func clearJob(d *draft, s state.Service, run state.JobRun) {
 // run is not expected to finish.
 func mustFinishRunning(c state.Cluster, i state.Instance) bool {
 	if i.Role != state.RoleJob || !i.Active() {
-		return false
-	}
-	h, _ := c.Hosts.Get(i.Host)
-	if i.Phase == state.Assigned && h.Format < stateformat.Stages {
 		return false
 	}
 	s, defined := c.Spec.Services[i.Service]

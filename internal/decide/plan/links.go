@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Link is a service that a host reaches through a local proxy, because
@@ -44,9 +43,7 @@ func Links(c state.Cluster) map[string][]Link {
 	if c.Hosts.Len() < 2 {
 		return links
 	}
-	// An older daemon would not open its gateway for a shared link.
 	hosts := residents(c)
-	upgraded := c.Supports(stateformat.Names)
 	for name, s := range namedServices(c) {
 		networks := named(s)
 		if len(networks) == 0 || !callable(s) || paired(c, s) {
@@ -54,7 +51,7 @@ func Links(c state.Cluster) map[string][]Link {
 		}
 		at := whereabouts(c, s)
 		held := isRestarting(c, s, at)
-		spread := len(at.on) > 1 && upgraded && Balanced(c.For(name).Spec, name)
+		spread := len(at.on) > 1 && Balanced(c.For(name).Spec, name)
 		for host, here := range hosts {
 			shared := spread && at.ready[host] && !leaves(c, name, host)
 			// If the service is about to leave this host, its name must keep

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // The state decides which operations may overlap. This file names what the planner's steps wait for.
@@ -109,8 +108,8 @@ func (d *draft) isQueued(s state.Service) bool {
 }
 
 // urgentDrain returns a drain that waits for no other operation.
-func urgentDrain(c state.Cluster, i state.Instance, why string) state.Drain {
-	return state.Drain{ID: i.ID, Why: why, Urgent: c.Supports(stateformat.Avoidance)}
+func urgentDrain(i state.Instance, why string) state.Drain {
+	return state.Drain{ID: i.ID, Why: why, Urgent: true}
 }
 
 // dependencies returns the direct and indirect dependencies of a service.

@@ -20,7 +20,7 @@ func (r *round) mayPark(s state.Service, i state.Instance) bool {
 	idle := i.Phase == state.Ready && r.Work[i.ID].Jobs == 0
 	healthy := i.Unhealthy == "" && i.Avoided == ""
 	parkable := !s.Stateful && idle && !i.IsAdopted() && healthy
-	return wantsParked && parkable && r.unwanted(s, i) == "" && r.Cluster.CanPropose(state.Drain{Park: true}) == nil
+	return wantsParked && parkable && r.unwanted(s, i) == ""
 }
 
 // unpark resumes one parked instance and reports whether there was an eligible

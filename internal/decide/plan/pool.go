@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/decide/poolsize"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -216,8 +215,7 @@ func (r *round) tendMachines() {
 	for m := range r.Cluster.Machines.Values() {
 		down := r.engineDownFor(m.Name) >= state.LostMachineAfter
 		if m.Phase == state.MachineJoined && down {
-			counts := r.Cluster.Supports(stateformat.Billing)
-			r.do(state.DrainMachine{Name: m.Name, Reason: "its container engine is unreachable", Broken: counts}, "no engine")
+			r.do(state.DrainMachine{Name: m.Name, Reason: "its container engine is unreachable", Broken: true}, "no engine")
 		}
 		if m.Phase != state.MachineDraining {
 			continue
@@ -236,7 +234,7 @@ func abandonInstances(d *draft, here []state.Instance) {
 	for _, i := range here {
 		switch {
 		case i.Active() && i.Role == state.RoleJob:
-			d.do(urgentDrain(d.Cluster, i, "its host "+i.Host+" cannot reach its container engine"), "no engine")
+			d.do(urgentDrain(i, "its host "+i.Host+" cannot reach its container engine"), "no engine")
 		case !i.Active() && d.Now.Sub(i.PhaseAt) >= engineGrace+definitionOf(d.Cluster, i).RequestDrain():
 			d.do(state.Gone{ID: i.ID}, "no engine")
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // reconcileAll reconciles every service. Services that are being replaced go first, so that no
@@ -349,9 +348,7 @@ func (r *round) shrink(s state.Service, want int) {
 		cmd.AfterJobs = r.stopIsOptional(s, victim, want)
 		if victim.Phase == state.Ready {
 			cmd.KeepReady, cmd.Park = want, (want > 0 || sleepsAlone(r.Cluster, s.Name)) && r.mayPark(s, victim)
-			if r.Cluster.Supports(stateformat.Tasks) {
-				cmd.Desired = want
-			}
+			cmd.Desired = want
 		}
 		if !r.do(cmd, "above the desired count") {
 			return

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // A release holds the old instances of a site in reserve until its verdict, so that a rollback is only
@@ -24,7 +23,7 @@ func (r *round) mayReserve(s state.Service, i state.Instance) bool {
 	works := i.Phase == state.Ready && i.Address != "" && i.Unhealthy == "" && i.Avoided == ""
 	// An adopted container must be gone before its adoption can finish.
 	unchanged := !superseded(good.Spec.Services[s.Name], i) && !i.Resizing && !i.IsAdopted()
-	return replaced && works && unchanged && r.Cluster.Supports(stateformat.Avoidance) && r.reserveObstacle(i) == ""
+	return replaced && works && unchanged && r.reserveObstacle(i) == ""
 }
 
 // reserveObstacle returns the reason an old instance cannot be in reserve, or "".

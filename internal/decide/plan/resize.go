@@ -42,7 +42,7 @@ func (r *round) resize(s state.Service) {
 // definition, which requires enough memory on its host. Adopted containers keep
 // their limits, so that they can be returned unchanged.
 func (r *round) adjustable(s state.Service, i state.Instance) bool {
-	if i.Revision == s.Hash || i.Phase != state.Ready || i.IsAdopted() || r.Cluster.CanPropose(state.ResizeInstance{}) != nil {
+	if i.Revision == s.Hash || i.Phase != state.Ready || i.IsAdopted() {
 		return false
 	}
 	if room, ok := r.free[i.Host]; !ok || growth(r.Cluster, s, i.Host) > max(0, room.available(s.Project)) {

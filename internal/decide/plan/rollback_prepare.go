@@ -18,9 +18,6 @@ const loadPatience = 10 * time.Minute
 
 // Loads returns the restores whose copies are loaded before the revision changes.
 func (p Rollback) Loads(c state.Cluster) (loads []state.Restore) {
-	if c.CanPropose(state.PrepareRollback{}) != nil {
-		return nil
-	}
 	var replaced []state.Mount
 	for _, b := range p.Backups {
 		// The swap of an earlier restore would take this copy away.

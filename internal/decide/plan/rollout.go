@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // rollout pauses the rollout in progress or rolls it back after too many failures, or if
@@ -47,7 +46,7 @@ func (r *round) finishRollout() {
 	if awaitsPages(r.Cluster) != "" || awaitsFrontPage(r.draft) {
 		return
 	}
-	cmd := state.FinishRollout{Revision: ro.Revision, Verify: r.Cluster.Supports(stateformat.Lifecycle)}
+	cmd := state.FinishRollout{Revision: ro.Revision, Verify: true}
 	for _, name := range ro.Services {
 		s, defined := r.Cluster.Spec.Services[name]
 		if defined && ((r.stages[name] != state.StageVerdict && stopped(r.Cluster, name) == "") || !r.converged(s)) {
@@ -149,7 +148,7 @@ func (r *round) unplaced(s state.Service) int {
 	}
 	scale, _ := r.Cluster.Scales.Get(s.Name)
 	active := r.count(s).active
-	if s.Autoscale == nil || active >= scale.Wanted() || !r.Cluster.Supports(stateformat.Stages) {
+	if s.Autoscale == nil || active >= scale.Wanted() {
 		return 0
 	}
 	observed := 0

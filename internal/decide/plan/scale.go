@@ -3,7 +3,6 @@ package plan
 import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // scale decides a service's instance count from its load or an operator's hold.
@@ -54,18 +53,6 @@ func (r *round) scale(s state.Service) {
 	r.Decisions[s.Name] = d
 	r.Records[s.Name] = autoscale.Record{Input: in, Decision: d, Algorithm: autoscale.Algorithm}
 	r.recordCapacity(scale)
-	if !r.Cluster.Supports(stateformat.Capacity) {
-		d.Basis = autoscale.Basis{}
-	}
-	if !r.Cluster.Supports(stateformat.Avoidance) {
-		d.Basis.IdleMemory = 0
-		d.Basis.CheckCPU = 0
-		d.Basis.Killed = 0
-	}
-	if !r.Cluster.Supports(stateformat.Throughput) {
-		d.Basis.Serves, d.Basis.Handled, d.Basis.OwnCPU = 0, 0, 0
-		d.Basis.Connections.Exhausted = false
-	}
 	if d.Changes() {
 		r.do(state.ScaleTo{Service: s.Name, Decision: d}, string(d.Reason))
 	}

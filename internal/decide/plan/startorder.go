@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // maxUndeclaredWait limits how long a service waits for a database that it does not
@@ -30,7 +29,7 @@ func (r *round) awaitsDependencies(s state.Service) string {
 	_, repairable := r.Cluster.Fallback(s.Name)
 	undoes := ro.Back || (!ro.Of(s.Name) && scale.Restarting())
 	// A recorded stage does not close again, so a missing instance must not end the wait of others.
-	missing := active < scale.Desired && (active == 0 || !r.Cluster.Supports(stateformat.Stages))
+	missing := active < scale.Desired && active == 0
 	urgent := s.Once() || undoes || (missing && !repairable)
 	for _, name := range append(dependencies(r.Cluster.Spec, s.Name), undeclaredDatabases(r.Cluster, r.Now, s)...) {
 		d := r.Cluster.Spec.Services[name]

@@ -8,7 +8,6 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Work is what an instance would lose if it were stopped now.
@@ -120,7 +119,7 @@ func zoneCrowds(c state.Cluster, s state.Service, perHost map[string]int) map[st
 // then waits for the declared jobs, which may have started after the last sample. A preview does not
 // wait, because a permanent project may need its memory.
 func (r *round) stopIsOptional(s state.Service, i state.Instance, want int) bool {
-	if !r.Cluster.Supports(stateformat.Avoidance) || r.Cluster.InPreview(s.Name) || i.Unhealthy != "" {
+	if r.Cluster.InPreview(s.Name) || i.Unhealthy != "" {
 		return false
 	}
 	if why := r.unwanted(s, i); why != "" {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/hostaddr"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // InstancesPublic means that hosts publish the ports of instances on public addresses, so requests between
@@ -17,30 +16,20 @@ const InstancesPublic Key = "instances_public"
 const PortsUnfiltered Key = "ports_unfiltered"
 
 func publicInstances(v View) []Problem {
-	var public, unfiltered []string
+	var public []string
 	for h := range v.Cluster.Hosts.Values() {
 		if a, err := netip.ParseAddr(h.Address); err == nil && hostaddr.IsPublic(a) {
 			public = append(public, h.Name)
-			if h.Format < stateformat.HostProofs {
-				unfiltered = append(unfiltered, h.Name)
-			}
 		}
 	}
-	if len(public) == 0 || !hasSite(v.Cluster) {
+	if len(public) == 0 || v.Cluster.Hosts.Len() < 2 || !hasSite(v.Cluster) {
 		return nil
 	}
-	p := Problem{Key: InstancesPublic, Severity: state.SeverityInfo, Subject: "cluster"}
-	switch {
-	case len(unfiltered) > 0:
-		p.Summary = "the instances on " + strings.Join(unfiltered, ", ") + " listen on a public address, where clients can bypass nginx's access rules"
-		p.Hint = "upgrade these hosts, so that their instances accept only the cluster's hosts"
-	case v.Cluster.Hosts.Len() > 1:
-		p.Summary = "requests to the instances on " + strings.Join(public, ", ") + " cross a public network in plain text"
-		p.Hint = "move each host to a private network with supervisord init --advertise ADDRESS, or build one with supervisord setup --wireguard"
-	default:
-		return nil
-	}
-	return []Problem{p}
+	return []Problem{{
+		Key: InstancesPublic, Severity: state.SeverityInfo, Subject: "cluster",
+		Summary: "requests to the instances on " + strings.Join(public, ", ") + " cross a public network in plain text",
+		Hint:    "move each host to a private network with supervisord init --advertise ADDRESS, or build one with supervisord setup --wireguard",
+	}}
 }
 
 func hasSite(c state.Cluster) bool {

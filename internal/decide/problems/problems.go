@@ -139,7 +139,8 @@ func conditions(v View) []Problem {
 	}
 	all := slices.Concat(v.hosts(), v.links(), hostUsageProblems(v), sleepObstacles(v), metrics(v), v.spec(), v.rollouts(), v.removals(),
 		v.services(), v.storage(), v.certificates(), v.backups(), v.archives(), v.databases(), v.standbys(), v.hostPool(),
-		v.disks(), maintenance(v), publicAddress(v), publicInstances(v), receivers(v), customerDomains(v), differingStates(v))
+		v.disks(), maintenance(v), publicAddress(v), publicInstances(v), receivers(v), customerDomains(v), differingStates(v),
+		tooOldHosts(v))
 	all = v.assignProjects(v.strandedDown(append(all, v.checks(all)...)))
 	v.attribute(all)
 	v.delayPoolAlerts(all)

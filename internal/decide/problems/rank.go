@@ -50,7 +50,7 @@ func (v View) layerOf(p Problem) layer {
 		return layerSymptom
 	}
 	switch p.Key {
-	case NoLeader, StateDiffers:
+	case NoLeader, StateDiffers, HostTooOld:
 		return layerQuorum
 	case HostLost:
 		return layerHost

@@ -49,6 +49,7 @@ func rules() map[Key]Rule {
 		ClockSkew:       {For: 10 * time.Second},
 		LoopStalled:     {},
 		StateDiffers:    {},
+		HostTooOld:      {},
 		EngineDown:      {For: 5 * time.Second},
 		NginxDown:       {For: 5 * time.Second},
 		NginxFull:       {},

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -101,12 +100,8 @@ func start(v View, p Problem, rule Rule) time.Time {
 // track raises a current problem if it has lasted for hold, or updates its record.
 func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
 	id := p.ID()
-	current := v.Cluster.Supports(stateformat.Sealed)
 	a := state.Alert{Key: string(p.Key), Subject: p.Subject, Severity: p.Severity, Summary: p.Summary, Hint: p.Hint, Since: w.seen[id].from}
-	if current {
-		a.Cause = p.Cause
-		a.FirstStart = p.firstStart
-	}
+	a.Cause, a.FirstStart = p.Cause, p.firstStart
 	a.Project, a.Muted = p.Project, v.isPreview(p.Project)
 	old, raised := v.Cluster.Alerts.Get(id)
 	_, recorded := v.Cluster.Onsets.Get(id)
@@ -114,7 +109,6 @@ func (w *Watch) track(c *Changes, v View, p Problem, hold time.Duration) {
 	case !raised && age >= hold:
 		c.Raised, c.commands = append(c.Raised, a), append(c.commands, state.RaiseAlert{Alert: a})
 		w.updated[id] = v.Now
-	case !current:
 	case !raised && !recorded && age >= recordAfter:
 		c.commands = append(c.commands, state.RecordOnset{ID: id, Since: a.Since})
 	case raised && (!old.Severity.AtLeast(a.Severity) || (described(old) != described(a) && v.Now.Sub(w.updated[id]) >= updateEvery)):
@@ -151,11 +145,9 @@ func (w *Watch) expire(c *Changes, v View) {
 		}
 		if a, raised := v.Cluster.Alerts.Get(id); raised {
 			cmd := state.ClearAlert{Key: a.Key, Subject: a.Subject}
-			if v.Cluster.Supports(stateformat.Sealed) {
-				cmd.Ended = w.seen[id].last
-			}
+			cmd.Ended = w.seen[id].last
 			c.Cleared, c.commands = append(c.Cleared, a), append(c.commands, cmd)
-		} else if _, recorded := v.Cluster.Onsets.Get(id); recorded && v.Cluster.Supports(stateformat.Sealed) {
+		} else if _, recorded := v.Cluster.Onsets.Get(id); recorded {
 			c.commands = append(c.commands, state.RecordOnset{ID: id})
 		}
 		delete(w.seen, id)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Order is what one host needs to rehearse the jobs of one database.
@@ -262,9 +261,6 @@ func source(c state.Cluster, service string, spare plan.SpareDisk) (newest state
 	// If no host seems to have the space, the restore's own check decides.
 	if roomy := spare.AfterCopies(c).TestHost(c, newest, host, plan.TestFootprint(c, newest)); roomy != "" {
 		host = roomy
-	}
-	if h, _ := c.Hosts.Get(host); h.Format < stateformat.Migrations {
-		return newest, "", fmt.Errorf("host %s runs %s, which cannot rehearse migrations; upgrade it", host, h.Version)
 	}
 	return newest, host, nil
 }

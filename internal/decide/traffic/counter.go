@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
 
@@ -84,7 +83,6 @@ func (k *Counter) prepare() map[string]owner {
 		k.router, k.generation = NewRouter(c), c.Generation()
 	}
 	k.router.domains = c.Domains
-	k.Routes.OmitsRejections = !c.Supports(stateformat.Calls)
 	owners := map[string]owner{}
 	for i := range c.Instances.Values() {
 		if i.Address != "" {

@@ -27,9 +27,6 @@ type RouteReport map[string]map[string][]RouteSample
 
 // RouteSampler builds reports. The zero value is empty.
 type RouteSampler struct {
-	// OmitsRejections omits 4xx responses, which a leader of an earlier version would count as successes.
-	OmitsRejections bool
-
 	// report has the responses other than 4xx. A scanner can fill only rejections.
 	report, rejections RouteReport
 	route              []byte
@@ -39,7 +36,7 @@ func isRejection(status int) bool { return status/100 == 4 }
 
 // Add offers an instance's response. An abandoned request shows neither that a route works nor that it fails.
 func (s *RouteSampler) Add(service, instance string, method, uri []byte, a accesslog.Attempt) {
-	if a.Status == 0 || (isRejection(a.Status) && s.OmitsRejections) {
+	if a.Status == 0 {
 		return
 	}
 	s.route = AppendRoute(s.route[:0], method, uri)

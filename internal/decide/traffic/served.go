@@ -5,7 +5,6 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
 
@@ -67,10 +66,9 @@ type Rates struct {
 	P95 float64
 }
 
-// RatesOf returns a service's current traffic. While hosts of an earlier version are in
-// the cluster, only the instances' traffic is complete.
+// RatesOf returns a service's current traffic, or its instances' traffic if no host has reported the service's.
 func RatesOf(c state.Cluster, samples map[string]autoscale.Sample, service string) (r Rates) {
-	if s, ok := decodeSample(samples, service); ok && c.Supports(stateformat.Sealed) {
+	if s, ok := decodeSample(samples, service); ok {
 		return Rates{Requests: s.Use[autoscale.Requests], Errors: s.Errors, P95: s.Use[autoscale.LatencyP95]}
 	}
 	for i := range c.Of(service) {

@@ -78,7 +78,7 @@ func (d *Discovery) NewStep() follow.Step {
 	failing := false
 	var next follow.Next
 	return func(ctx context.Context, c state.Cluster) follow.Next {
-		if c.ID == "" || c.Spec.Revision == 0 || c.CanPropose(state.Survey{}) != nil {
+		if c.ID == "" || c.Spec.Revision == 0 {
 			return follow.Next{}
 		}
 		if time.Now().Before(next.At) && !d.unknown(c) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // requestsEvery is the interval at which the hosts are queried for requests that have outlasted the drain time.
@@ -16,7 +15,7 @@ const requestsEvery = 500 * time.Millisecond
 func (a *Agent) awaitRequests(ctx context.Context, c state.Cluster, op Op) error {
 	i := op.Instance
 	isOverdue := i.Phase == state.Draining && !time.Now().Before(op.End)
-	if a.Awaited == nil || !isOverdue || !c.Supports(stateformat.Throughput) || c.InPreview(i.Service) {
+	if a.Awaited == nil || !isOverdue || c.InPreview(i.Service) {
 		return nil
 	}
 	s := definitionOf(c, i, op.Container)

@@ -59,33 +59,22 @@ func exitReport(c state.Cluster, op Op) state.Command {
 	served := i.Phase == state.Ready && i.Unhealthy == "" && servingRole
 	// No database exits by design.
 	database := definitionOf(c, i, k).Database != nil
-	if uptime := k.EndedAt.Sub(k.StartedAt); clean && served && !database && uptime >= usefulRun && c.Supports(stateformat.Work) {
+	if uptime := k.EndedAt.Sub(k.StartedAt); clean && served && !database && uptime >= usefulRun {
 		return state.ReportExit{ID: i.ID, Uptime: uptime}
 	}
 	return state.Fail{
-		ID: i.ID, Reason: op.Why, Stopped: stopped && c.Supports(stateformat.Operations),
-		OutOfMemory: k.OOMKilled && c.Supports(stateformat.Avoidance),
+		ID: i.ID, Reason: op.Why, Stopped: stopped,
+		OutOfMemory: k.OOMKilled,
 		Exited:      !stopped && !k.Running && !k.StartedAt.IsZero() && c.Supports(stateformat.ExactDeploys),
 	}
 }
 
-// onlyIn limits a failure to the phase that the instance has failed to complete.
-func onlyIn(c state.Cluster, phase state.Phase, cmd state.Fail) state.Fail {
-	if c.Supports(stateformat.Migrations) {
-		cmd.Phase = phase
-	}
-	return cmd
-}
-
 // failLaunch reports a failed launch until the leader responds. A report without a response may still
 // be committed, and would then stop the container of a second launch.
-func (a *Agent) failLaunch(ctx context.Context, c state.Cluster, cmd state.Fail) error {
+func (a *Agent) failLaunch(ctx context.Context, cmd state.Fail) error {
+	cmd.Phase = state.Assigned
 	for {
-		// A host of an earlier version can join between two attempts.
-		if !c.Supports(stateformat.HostProofs) {
-			cmd.Fault = ""
-		}
-		err := a.commit(ctx, onlyIn(c, state.Assigned, cmd))
+		err := a.commit(ctx, cmd)
 		if err == nil || errors.Is(err, state.ErrRefused) || ctx.Err() != nil {
 			return err
 		}
@@ -93,7 +82,6 @@ func (a *Agent) failLaunch(ctx context.Context, c state.Cluster, cmd state.Fail)
 		if err := ctxtime.Sleep(ctx, retryAfter); err != nil {
 			return err
 		}
-		c, _ = a.Replica.Current()
 	}
 }
 

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -23,9 +22,6 @@ func (r *router) withImageFiles(c state.Cluster, cfg lbconfig.Config) (lbconfig.
 	}
 	if h, _ := c.Hosts.Get(r.Host); statuses == nil {
 		statuses = h.Files
-	}
-	if !c.Supports(stateformat.ImageFiles) {
-		return cfg, nil
 	}
 	return cfg, statuses
 }

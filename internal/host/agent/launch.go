@@ -21,7 +21,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	s, ok := c.Startable(i)
 	if !ok && i.Role == state.RoleJob {
 		// Only this host can tell that the run has not started, so the leader leaves it alone.
-		return a.failLaunch(ctx, c, state.Fail{ID: i.ID, Reason: "the job changed before this run started", Blameless: true})
+		return a.failLaunch(ctx, state.Fail{ID: i.ID, Reason: "the job changed before this run started", Blameless: true})
 	}
 	if !ok {
 		return errNewerDefinition
@@ -69,7 +69,7 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 		if err := a.reportMissing(ctx, err); err != nil {
 			return err
 		}
-		return a.failLaunch(ctx, c, state.Fail{
+		return a.failLaunch(ctx, state.Fail{
 			ID: i.ID, Reason: err.Error(), Fault: launchFault(err), NameTaken: errors.Is(err, ErrNameTaken),
 			Blameless: errors.Is(err, ErrUnavailable) || errors.Is(err, ErrHeld),
 		})

@@ -266,7 +266,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 				reason += "; if it needs longer, raise x-deploy.ready_within"
 			}
 			cluster, _ = a.Replica.Current()
-			cmd = onlyIn(cluster, state.Starting, state.Fail{ID: i.ID, Reason: reason, Return: i.IsAdopted()})
+			cmd = state.Fail{ID: i.ID, Phase: state.Starting, Reason: reason, Return: i.IsAdopted()}
 		}
 		if cmd != nil {
 			err := a.report(ctx, cmd)
@@ -306,12 +306,6 @@ func (w *warmUp) interval() time.Duration {
 func (a *Agent) reportSlowStart(ctx context.Context, i state.Instance, limit time.Duration, check error, misconfigured bool) bool {
 	c, _ := a.Replica.Current()
 	var cmd state.Command = state.ReportSlowStart{ID: i.ID, Reason: check.Error(), Misconfigured: misconfigured && c.Supports(stateformat.ExactDeploys)}
-	if !c.Supports(stateformat.Lifecycle) {
-		cmd = state.Note{Event: state.Event{
-			Kind: state.EventInstanceSlow, Severity: state.SeverityWarning, Service: i.Service, Instance: i.Name, Host: i.Host,
-			Reason: check.Error(), Duration: limit,
-		}}
-	}
 	err := a.report(ctx, cmd)
 	if err != nil && ctx.Err() == nil {
 		a.Log.WarnContext(ctx, "cannot report a slow start, retrying", "instance", i.Name, "err", err)

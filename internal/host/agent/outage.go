@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // outage tracks whether Docker is unreachable. An event stream that breaks and
@@ -104,7 +103,7 @@ func (w withoutEngine) run(ctx context.Context) error {
 func (w withoutEngine) look(ctx context.Context, c state.Cluster, i state.Instance) error {
 	s, _ := c.ServiceOf(i)
 	replaceable := !s.HasHome() && i.Phase == state.Ready && i.Address != "" && !i.IsAdopted()
-	if !replaceable || !c.Supports(stateformat.Operations) || w.cutOff() != nil {
+	if !replaceable || w.cutOff() != nil {
 		return nil
 	}
 	short, cancel := context.WithTimeout(ctx, reachTimeout)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -65,7 +64,7 @@ func (p *Agent) park(ctx context.Context, c state.Cluster, op Op) error {
 	}
 	p.setPaused(op.Container, true)
 	cmd := state.Park{ID: op.Instance.ID}
-	if op.Instance.Phase == state.Draining && c.Supports(stateformat.Files) {
+	if op.Instance.Phase == state.Draining {
 		cmd.UnroutedIndex = op.Instance.PhaseIndex
 	}
 	return p.commit(ctx, cmd)
@@ -89,7 +88,7 @@ func (p *Agent) unpark(ctx context.Context, c state.Cluster, op Op) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		return p.commit(ctx, onlyIn(c, i.Phase, state.Fail{ID: i.ID, Reason: "it could not resume after being parked: " + err.Error()}))
+		return p.commit(ctx, state.Fail{ID: i.ID, Phase: i.Phase, Reason: "it could not resume after being parked: " + err.Error()})
 	}
 	p.awaitReady(ctx, s, i, op.Container)
 	return ctx.Err()

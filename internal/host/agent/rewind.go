@@ -8,7 +8,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // standbyReportDelay is the time in which a standby reports its position once its primary is gone.
@@ -32,13 +31,13 @@ func (a *Agent) awaitStandbyPosition(ctx context.Context, c state.Cluster, i sta
 func (a *Agent) isSuspected(c state.Cluster, i state.Instance) bool {
 	scale, _ := c.Scales.Get(i.Service)
 	isRecent := scale.Rewind.Host == a.Host && a.Now().Sub(scale.Rewind.Since) < suspectedFor
-	return i.Role == state.RoleServing && isRecent && c.Supports(stateformat.Throughput)
+	return i.Role == state.RoleServing && isRecent
 }
 
 // findRewind reports whether the data in a primary's container lacks WAL that its archive or its standby has, and
 // the time of the data's last write if that is known. In doubt, only a suspected host counts as rewound.
 func (a *Agent) findRewind(ctx context.Context, c state.Cluster, i state.Instance, container string) (dataTime time.Time, isRewound bool) {
-	if i.Role != state.RoleServing || !c.Supports(stateformat.Throughput) {
+	if i.Role != state.RoleServing {
 		return dataTime, false
 	}
 	known, isInDoubt := c.KnownWALOf(i.Service), a.LacksWAL == nil

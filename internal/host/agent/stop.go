@@ -10,7 +10,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -91,9 +90,6 @@ func killReason(k Container) string {
 
 func (a *Agent) reportKill(ctx context.Context, c state.Cluster, i state.Instance, reason string) error {
 	kill := state.ReportKill{ID: i.ID, Reason: reason}
-	if !c.Supports(stateformat.Lifecycle) {
-		return a.report(ctx, state.Note{Event: kill.Event(c, i)})
-	}
 	return a.report(ctx, kill)
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // work performs one operation. After an error, it is retried with a delay.
@@ -29,7 +28,7 @@ func (a *Agent) work(ctx context.Context, c state.Cluster, op Op) error {
 	case OpComplete:
 		return a.reportCompletion(ctx, c, op)
 	case OpHealth:
-		return a.commit(ctx, state.ReportHealth{ID: op.Instance.ID, Unhealthy: op.Why, Slow: op.Slow && c.Supports(stateformat.Operations)})
+		return a.commit(ctx, state.ReportHealth{ID: op.Instance.ID, Unhealthy: op.Why, Slow: op.Slow})
 	case OpRelimit:
 		return a.resize(ctx, c, op)
 	case OpRetire:

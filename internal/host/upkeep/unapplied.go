@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // This file reports the settings of a compose file that Docker on one host
@@ -61,7 +60,7 @@ func (r UnappliedReporter) NewStep(cluster UnappliedCluster) follow.Step {
 	var generation uint64
 	checked := map[string]revision{}
 	return func(ctx context.Context, c state.Cluster) follow.Next {
-		if c.Generation() == generation || !c.Supports(stateformat.Names) {
+		if c.Generation() == generation {
 			return follow.Next{}
 		}
 		if err := r.recordChanged(ctx, cluster, c, checked); err != nil {

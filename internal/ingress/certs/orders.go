@@ -10,7 +10,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -153,9 +152,7 @@ func (k *Certifier) place(ctx context.Context, t state.TLS, o plan.CertOrder, bo
 		fail.Error = f.Detail
 		fail.Unreachable = f.Unreachable
 		fail.Limited = f.Limited
-		if c.Supports(stateformat.Maintenance) {
-			fail.RetryAt = f.nextAttempt(last, k.cluster.Now())
-		}
+		fail.RetryAt = f.nextAttempt(last, k.cluster.Now())
 		if !f.Unreachable {
 			fail.At = hostInError(c, f.Detail)
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/supervisord/supervisord/internal/decide/domains"
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // The invariants of customer domains are:
@@ -184,7 +183,7 @@ func (m *domainModel) observe(c state.Cluster, service string) (readable bool) {
 	if m.w.skewed.Load() {
 		m.skewed = time.Now()
 	}
-	if m.w.faults > 0 || leader == nil || leader != m.leader || !c.Supports(stateformat.Migrations) ||
+	if m.w.faults > 0 || leader == nil || leader != m.leader ||
 		time.Since(m.w.idleUntil) < 2*time.Second {
 		m.troubled = time.Now()
 	}
@@ -252,7 +251,6 @@ func (m *domainModel) debt(c state.Cluster, name string, k *customer, readable b
 	left, _ := c.DomainList.OrdersLeft(time.Now())
 	backoff := time.Until(d.Order.Next)
 	switch wanted := k.listed && !taken; {
-	case !c.Supports(stateformat.Migrations):
 	case readable && wanted && !isListed(c, name):
 		return "is missing"
 	case readable && !wanted && isListed(c, name) && c.DomainList.Held == 0:

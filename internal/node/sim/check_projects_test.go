@@ -10,7 +10,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/host/agent"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -153,7 +152,7 @@ func (k *checker) checkProductionWins(main, preview state.Cluster) {
 			k.sim.fail("production-wins", "%s has %v outside of %s", s.Name, s.Ingress.Hosts, declared.Domain)
 		}
 	}
-	if err := preview.Main().CheckIsolation(merged); err != nil && preview.Supports(stateformat.Maintenance) {
+	if err := preview.Main().CheckIsolation(merged); err != nil {
 		k.sim.fail("production-wins", "%s blocks a deploy: %v", preview.Scope(), err)
 	}
 }

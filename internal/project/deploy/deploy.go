@@ -164,7 +164,7 @@ func (r *Releases) deploy(ctx context.Context, c state.Cluster, d exchange.Deplo
 	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && len(c.Rollout.Restores) > 0:
 		// Resuming would discard writes, which a routine deploy of the same file does not ask for.
 		return done, unrestored(c)
-	case spec.Same(c.Spec) && paused(c) && d.Canary == 0 && c.Supports(stateformat.Stages):
+	case spec.Same(c.Spec) && paused(c) && d.Canary == 0:
 		return done, r.resume(ctx, c, d)
 	case changesNothing(c, spec, d) && r.target.Options != (state.ProjectOptions{}):
 		return done, r.renew(ctx, c)
@@ -201,7 +201,7 @@ func (r *Releases) start(ctx context.Context, c state.Cluster, spec state.Spec, 
 	d.NoBackup = d.NoBackup || c.Rebuild.Active()
 	changesLogin := func(name string) bool { return state.ChangesBackupLogin(c.Spec, spec, name) }
 	blocked := plan.Migrating(c) || (slices.ContainsFunc(c.Spec.BackedUp(), changesLogin) && c.Supports(stateformat.SafeDefaults))
-	later := !d.NoBackup && blocked && c.Supports(stateformat.Stages) && d.Confirm == nil && d.Canary == 0
+	later := !d.NoBackup && blocked && d.Confirm == nil && d.Canary == 0
 	// The rollout also takes the backups that only the new spec requires, and those of stopped databases.
 	complete := d.NoBackup || (!later && !c.Supports(stateformat.SafeDefaults))
 	set := state.SetSpec{

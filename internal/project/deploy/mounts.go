@@ -13,7 +13,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // surveyTimeout is the timeout for a host to read the mounts that are not part of a revision.
@@ -41,7 +40,7 @@ func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec stat
 		own := clientsCopy(b, in.Dir, path)
 		var lacking, differing []string
 		var alternative string
-		if isSent(b, in.Dir, path) && c.Supports(stateformat.Checkouts) {
+		if isSent(b, in.Dir, path) {
 			alternative = "; to replace the hosts' copies with yours, add --overwrite " + name
 		}
 		for _, host := range slices.Sorted(maps.Keys(found)) {
@@ -70,7 +69,7 @@ func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec stat
 				"containers get the host's copy%s", name, path, strings.Join(differing, ", "), alternative))
 		}
 	}
-	if len(emptied) == 0 || !c.Supports(stateformat.Checkouts) {
+	if len(emptied) == 0 {
 		return warnings, nil
 	}
 	return warnings, &exchange.Error{
@@ -115,7 +114,7 @@ func (r *Releases) survey(ctx context.Context, c state.Cluster, names []string) 
 	var warnings []string
 	found := map[string]map[string]state.Fingerprint{}
 	for h := range c.Hosts.Values() {
-		if h.IsLost() || (h.Name != r.Host && h.Format < stateformat.Checkouts) {
+		if h.IsLost() {
 			continue
 		}
 		wg.Go(func() {

@@ -9,7 +9,7 @@ import (
 
 // traceKeys rejects a deploy whose file would replace a value that someone else has set since.
 func (r *Releases) traceKeys(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) (state.Spec, error) {
-	if !r.storesProjects(c) || r.rehearsal {
+	if r.Projects == nil || r.rehearsal {
 		return spec, nil
 	}
 	var file state.Spec

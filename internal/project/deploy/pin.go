@@ -61,7 +61,7 @@ func (p Pins) Pin(ctx context.Context, c state.Cluster, spec state.Spec, again f
 		})
 	}
 	wg.Wait()
-	return c.Compatible(spec.Pinned(pins))
+	return spec.Pinned(pins)
 }
 
 // pinNew resolves a name that has no pin yet.

@@ -13,7 +13,6 @@ import (
 	"github.com/supervisord/supervisord/internal/decide/dbversion"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // prepared is a spec with the findings of prepare.
@@ -63,7 +62,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	}
 	if d.Text == "" {
 		warnings = nil
-	} else if kept, more := builds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 && c.Supports(stateformat.Checkouts) {
+	} else if kept, more := builds(c.Spec, spec, d.Images); len(kept)+len(more) > 0 {
 		maps.Copy(kept, d.Images)
 		d.Images = kept
 		notes = append(notes, more...)

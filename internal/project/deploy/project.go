@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Projects resolves compose files into specs that include their files and variables. An
@@ -27,18 +26,13 @@ type Projects interface {
 	Finish(c state.Cluster, spec state.Spec) state.Spec
 }
 
-// storesProjects reports whether revisions include their files and variables.
-func (r *Releases) storesProjects(c state.Cluster) bool {
-	return r.Projects != nil && c.Supports(stateformat.Sealed)
-}
-
 // resolve returns the spec of a deploy, whose images are already set in text.
 func (r *Releases) resolve(ctx context.Context, c state.Cluster, text []byte, d exchange.Deploy) (spec state.Spec, warnings []string, err error) {
 	switch {
 	case d.Text == "" && d.Project != nil:
 		return spec, nil, &exchange.Error{Status: http.StatusBadRequest, Message: "project requires text"}
-	case !r.storesProjects(c):
-		spec, warnings, err = r.resolveOnHost(ctx, c, text, d.Project)
+	case r.Projects == nil:
+		spec, warnings, err = r.File.Parse(ctx, text)
 	case d.Text == "":
 		spec, err = r.Projects.WithImages(ctx, c, text, d.Images)
 	default:
@@ -54,22 +48,6 @@ func (r *Releases) resolve(ctx context.Context, c state.Cluster, text []byte, d 
 		return spec, nil, &exchange.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "nothing was changed"}
 	}
 	return spec, nil, invalidFile(err)
-}
-
-// resolveOnHost parses a text with this host's files and variables, as older hosts do.
-func (r *Releases) resolveOnHost(ctx context.Context, c state.Cluster, text []byte, b *state.Bundle) (state.Spec, []string, error) {
-	if b == nil || len(b.Files)+len(b.Environment) == 0 {
-		return r.File.Parse(ctx, text)
-	}
-	ignored := fmt.Sprintf("variables and files are read on %s, not where you deploy from, until all hosts are upgraded", r.Host)
-	if len(b.Overrides) > 0 {
-		return state.Spec{}, nil, errors.Join(errors.New("overrides cannot be deployed until all hosts are upgraded"), c.CanPropose(state.SealedCommand{}))
-	}
-	spec, warnings, err := r.File.Parse(ctx, text)
-	if err != nil {
-		return spec, nil, fmt.Errorf("%w\n%s", err, ignored)
-	}
-	return spec, append(warnings, ignored), nil
 }
 
 // commit activates a spec and returns the active revision. An operator who edits a file on a

@@ -65,7 +65,7 @@ func (r *Releases) pin(ctx context.Context, c state.Cluster, spec state.Spec, d 
 	if r.sparesTags(active) {
 		spec = withoutDigestTags(active, spec)
 	}
-	if r.storesProjects(active) {
+	if r.Projects != nil {
 		spec = r.Projects.Finish(active, spec)
 	}
 	return spec, nil

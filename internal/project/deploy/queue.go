@@ -13,7 +13,6 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -30,9 +29,6 @@ const (
 // commit names the revision that it is based on.
 func (r *Releases) awaitTurn(ctx context.Context, by string) (leave func() error, err error) {
 	c := r.current()
-	if !c.Supports(stateformat.Tasks) {
-		return func() error { return nil }, nil
-	}
 	if len(plan.DeployQueue(c)) >= maxQueued {
 		return nil, conflict(fmt.Errorf("%d deploys are already in progress", maxQueued))
 	}

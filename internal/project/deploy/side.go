@@ -8,7 +8,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // In returns the Releases whose methods act on the target's project.
@@ -43,8 +42,8 @@ func (r *Releases) admit(c state.Cluster, d exchange.Deploy) (*Releases, exchang
 	if err := r.checkTarget(d); err != nil {
 		return nil, d, &exchange.Error{Status: http.StatusBadRequest, Message: err.Error()}
 	}
-	if r.SideProjects == nil || !c.Supports(stateformat.HostPool) {
-		return nil, d, conflict(errors.New("side projects cannot be deployed until all hosts are upgraded"))
+	if r.SideProjects == nil {
+		return nil, d, conflict(errors.New("this daemon does not run side projects"))
 	}
 	p, err := c.ProjectWith(r.target.Options)
 	if err != nil {

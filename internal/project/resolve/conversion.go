@@ -8,7 +8,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // surveyTimeout is the timeout for the hosts to report their copies of a directory.
@@ -20,9 +19,6 @@ const surveyTimeout = 20 * time.Second
 // Storing a directory replaces the hosts' copies and the containers that mount it. So a directory that
 // containers mount from the hosts stays there, unless a client overwrites it or no host has files in it.
 func (h *Host) storesDirectory(ctx context.Context, c state.Cluster, b *state.Bundle) func(path string) bool {
-	if !c.Supports(stateformat.Checkouts) {
-		return nil
-	}
 	return func(path string) bool {
 		// A rollback needs the hosts' copy too.
 		direct := slices.ContainsFunc(c.RetainedSpecs(), func(spec state.Spec) bool { return h.exposes(spec, path) })

@@ -11,7 +11,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // maxListed limits the entries that are read from a directory. It exceeds what a revision can store.
@@ -161,7 +160,7 @@ func (h *Host) sendsDirectory(b *state.Bundle, path string) bool {
 // checkOutgrown returns an error if a client cannot send its copy of something that the revision stores.
 // The deploy would keep the cluster's outdated copy.
 func (h *Host) checkOutgrown(c state.Cluster, b state.Bundle, in state.Inputs) error {
-	if b.Checkout == nil || !c.Supports(stateformat.Checkouts) {
+	if b.Checkout == nil {
 		return nil
 	}
 	sent := h.sentPaths(&b)

@@ -13,7 +13,6 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -409,7 +408,7 @@ func variableOf(spec state.Spec, name string) (state.Variable, bool) {
 // would replace newer ones. A client's values always win in a preview, which follows its branch, and until all
 // hosts can record provenance.
 func (t *tracer) trace(in *state.Inputs) error {
-	if t.side.Preview || !t.cluster.Supports(stateformat.Checkouts) {
+	if t.side.Preview {
 		return nil
 	}
 	for _, f := range in.Files {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/decide/diff"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 const (
@@ -92,7 +91,7 @@ func (s *Sync) warnOfUndoneDeploys(ctx context.Context, c state.Cluster, edited 
 			Revision: revision, Previous: deploy.Revision, By: deploy.By, Object: deployed, Target: image,
 		}})
 	}
-	if len(notes) == 0 || !c.Supports(stateformat.Facts) {
+	if len(notes) == 0 {
 		return nil
 	}
 	return s.cluster.Propose(ctx, notes...)

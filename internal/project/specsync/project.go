@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Placeholder is a compose file that counts as missing. Earlier versions wrote it to let a
@@ -41,16 +40,12 @@ type pending struct {
 	resolved *Edit
 }
 
-func (s *Sync) hasProject(c state.Cluster) bool {
-	return s.Project != nil && c.Supports(stateformat.Sealed)
-}
-
 // follow brings the project's files up to date, and reports conflicts.
 func (s *Sync) follow(ctx context.Context, c state.Cluster) error {
 	if s.inherited == nil {
 		s.inherited = new(c.Spec.Revision)
 	}
-	if !s.hasProject(c) {
+	if s.Project == nil {
 		return nil
 	}
 	conflicts, err := s.Project.Follow(c)
@@ -66,7 +61,7 @@ func (s *Sync) follow(ctx context.Context, c state.Cluster) error {
 
 // filesEdited reports whether any of the project's files was edited.
 func (s *Sync) filesEdited(c state.Cluster) (bool, error) {
-	if !s.hasProject(c) {
+	if s.Project == nil {
 		return false, nil
 	}
 	if s.pending == nil || s.pending.revision != c.Spec.Revision {
@@ -82,7 +77,7 @@ func (s *Sync) filesEdited(c state.Cluster) (bool, error) {
 // resolve returns the latest edit with the project's files. It returns nil if they are
 // being edited again, in which case the watcher will report.
 func (s *Sync) resolve(ctx context.Context, c state.Cluster) (*Edit, error) {
-	if !s.hasProject(c) {
+	if s.Project == nil {
 		return s.last, nil
 	}
 	if _, err := s.filesEdited(c); err != nil {
@@ -139,7 +134,7 @@ func (s *Sync) compareOnce(ctx context.Context, c state.Cluster, text string) er
 // record stores the sync record. The text may hold passwords, so it is left out of the state
 // directory once revisions are encrypted there.
 func (s *Sync) record(c state.Cluster, synced Synced) error {
-	if s.hasProject(c) {
+	if s.Project != nil {
 		synced.Text = digestOf(synced.Text)
 	}
 	return s.file.Sync(synced)

@@ -58,8 +58,7 @@ type Sync struct {
 	// CheckStorage rejects an edit that would lose or miss files, and returns the commands that must precede
 	// its revision. It may be nil.
 	CheckStorage func(ctx context.Context, c state.Cluster, spec state.Spec) ([]state.Command, error)
-	// Project syncs the project's other files once all hosts support stateformat.Sealed. It may be
-	// nil.
+	// Project syncs the project's other files. It may be nil.
 	Project Project
 
 	// last is the latest edit, or nil before the first.
@@ -192,7 +191,7 @@ func (s *Sync) checkUnchangedText(ctx context.Context, c state.Cluster, was Sync
 		return err
 	case edited:
 		return s.commitEdit(ctx, c, text)
-	case s.hasProject(c) && c.Spec.Inputs != nil:
+	case s.Project != nil && c.Spec.Inputs != nil:
 		return errors.Join(s.compareOnce(ctx, c, text), s.resolved(ctx, c))
 	}
 	switch p := s.last.Spec; {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // encodeInputs returns the form of Edit.Inputs that Synced stores: a sorted line
@@ -55,9 +54,6 @@ func (s *Sync) reinterpreted(ctx context.Context, c state.Cluster, spec state.Sp
 	}
 	s.log.WarnContext(ctx, "this version reads the unchanged compose file differently; the next deploy or edit replaces these services",
 		"services", names, "revision", c.Spec.Revision)
-	if !c.Supports(stateformat.Facts) {
-		return nil
-	}
 	// The severity is explicit because hosts that do not know the kind must record
 	// the same event.
 	return s.cluster.Propose(ctx, state.Note{Event: state.Event{

@@ -67,3 +67,10 @@ const (
 	// ExactDeploys adds what makes a deploy's result agree with its files.
 	ExactDeploys = 24
 )
+
+// Floor is the oldest format with which this version can share a cluster, and FloorVersion is the
+// release that has it. Stored data of every format still opens.
+const (
+	Floor        = ImageFiles
+	FloorVersion = "1.0.0-rc.1"
+)

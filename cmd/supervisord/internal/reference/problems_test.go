@@ -22,6 +22,7 @@ func kinds() map[problems.Key]string {
 		problems.RemovalStuck:        "a live host has not finished removing a side project",
 		problems.PoolFailing:         "the host pool cannot add, list, drain or delete machines",
 		problems.ClockSkew:           "a host's clock is wrong",
+		problems.HostTooOld:          "a host's version is too old to share a cluster with this version",
 		problems.StateDiffers:        "a host's copy of the state differs from the other hosts'",
 		problems.LoopStalled:         "a daemon is running but not making progress",
 		problems.EngineDown:          "the container engine is not responding",

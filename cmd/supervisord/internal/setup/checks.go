@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/mod/semver"
 
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -64,6 +65,10 @@ func (p *Plan) checkVersion(h *Host) {
 			p.fail(h, fmt.Sprintf("the host has %s, which is newer than this client's %s", version, p.Version), "upgrade the client")
 			return
 		}
+	}
+	if p.upgrades(h) && len(h.Status.Hosts) > 1 && compareVersions(h.running(), stateformat.FloorVersion) < 0 {
+		p.fail(h, fmt.Sprintf("the host runs %s, and a rolling upgrade needs %s or later", h.running(), stateformat.FloorVersion),
+			"first run setup with a client of "+stateformat.FloorVersion)
 	}
 	if h.established() && compareVersions(h.running(), p.Version) == 0 && !sameVersion(h.running(), p.Version) {
 		p.Questions = append(p.Questions, fmt.Sprintf("%s will replace %s on %s, and may be an older build.", p.Version, h.running(), h.Name))
