@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/maintenance"
 	"github.com/supervisord/supervisord/internal/host/agent"
 	"github.com/supervisord/supervisord/internal/host/docker"
@@ -34,7 +35,7 @@ func (s *Daemon) runUntilLeft(ctx context.Context, edits <-chan specsync.Edit) e
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	defer s.stopInOrder(ctx)
-	s.node.Loops.Shutdown = func(running context.Context) error {
+	s.node.Loops.Add("shutdown", follow.AnyState, func(running context.Context) error {
 		select {
 		case <-running.Done():
 			return running.Err()
@@ -52,7 +53,7 @@ func (s *Daemon) runUntilLeft(ctx context.Context, edits <-chan specsync.Edit) e
 		}
 		stop(context.Cause(ctx))
 		return ctx.Err()
-	}
+	})
 	return s.node.Run(running, edits)
 }
 

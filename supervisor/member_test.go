@@ -121,7 +121,9 @@ func (h *testHost) run(ctx context.Context, member *membership.Member) error {
 			}
 			return key
 		}
-		return h.wire.Serve(ctx, peer.Handler(h.node.Services(h.store, nil, nil, nil), wire.Caller, log), membership.NewJoinHandler(h.node.Cluster, sealKey, log))
+		calls := peer.NewServer(log)
+		h.node.Serve(calls, h.store)
+		return h.wire.Serve(ctx, calls.Handler(wire.Caller), membership.NewJoinHandler(h.node.Cluster, sealKey, log))
 	})
 	g.Go(func() error {
 		return h.store.WhileLeader(ctx, func(ctx context.Context) error {

@@ -47,7 +47,7 @@ func (s *Daemon) newChecks(own *relays.Engine) *pool.Checker {
 		Call: func(ctx context.Context, address string, step peer.CheckStep) error {
 			client := s.wire.Client()
 			defer client.CloseIdleConnections()
-			err := peer.NewClient(client).Check(ctx, address, step)
+			_, err := peer.Check.Call(ctx, peer.NewClient(client), address, step)
 			// The message names the host that failed, which need not be the host that responded.
 			if remote, ok := errors.AsType[*exchange.RemoteError](err); ok {
 				return errors.New(remote.Message)
@@ -76,7 +76,7 @@ func (s *Daemon) copySavedLogs(ctx context.Context, h state.Host) error {
 	var sender sync.WaitGroup
 	var sendErr error
 	sender.Go(func() {
-		sendErr = peer.NewClient(client).ExportLogs(ctx, h.Peer, to)
+		sendErr = peer.SavedLogs.Call(ctx, peer.NewClient(client), h.Peer, peer.None{}, to, io.Discard)
 		to.CloseWithError(sendErr)
 	})
 	err := s.logs.Import(h.Name, from)

@@ -51,7 +51,7 @@ func (s *Daemon) newReleases() *deploy.Releases {
 		File: s.file, Projects: s.project.host, Survey: s.survey, Preflight: s.preflight, Unapplied: s.unapplied().Warnings,
 		Names: names, Images: s.engine, Pin: s.pins().Pin, Pull: s.pull, PullThrough: s.pullThrough, Digest: names.Digest,
 		ImageEnvironment: s.imageEnvironment, ImageVolumes: names.Volumes, ReadImageDirectory: s.readLocalImage, Try: s.tryInInstance,
-		SideProjects: func(p state.Project, restricted bool) deploy.Projects { return s.project.host.Side(p, restricted) },
+		SideProjects: func(p state.Project, restricted bool) deploy.SideProject { return s.project.host.Side(p, restricted) },
 	}
 }
 
@@ -78,13 +78,7 @@ func (s *Daemon) survey(ctx context.Context, h state.Host, names []string) (map[
 	if h.Name == s.options.Host || s.wire == nil {
 		return s.project.host.Fingerprints(names), nil
 	}
-	return peer.NewClient(s.wire.Client()).Fingerprints(ctx, h.Peer, names)
-}
-
-// hostProject implements peer.Project.
-type hostProject struct {
-	*resolve.Host
-	*docker.Engine
+	return peer.Fingerprints.Call(ctx, peer.NewClient(s.wire.Client()), h.Peer, names)
 }
 
 // preflight implements deploy.Releases.Preflight.
@@ -92,7 +86,7 @@ func (s *Daemon) preflight(ctx context.Context, h state.Host, q preflight.Query)
 	if h.Name == s.options.Host || s.wire == nil {
 		return s.engine.Preflight(ctx, q)
 	}
-	return peer.NewClient(s.wire.Client()).Preflight(ctx, h.Peer, q)
+	return peer.Preflight.Call(ctx, peer.NewClient(s.wire.Client()), h.Peer, q)
 }
 
 // useKeys makes the replica encrypt revisions.

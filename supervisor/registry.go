@@ -23,17 +23,12 @@ func (r registry) Fetch(ctx context.Context, name string) error {
 	return r.daemon.node.Releases.Obtain(ctx, name)
 }
 
-// PullTag implements peer.Registry.
-func (r registry) PullTag(ctx context.Context, image string) (state.Pin, error) {
-	return r.daemon.pull(ctx, image)
-}
-
 // pullThrough makes another host pull a tag, copies the image, and moves this host's tag as a pull would.
 func (s *Daemon) pullThrough(ctx context.Context, h state.Host, image string) (state.Pin, error) {
 	if s.wire == nil {
 		return state.Pin{}, membership.ErrClosed
 	}
-	pin, err := peer.NewClient(s.wire.Client()).PullTag(ctx, h.Peer, image)
+	pin, err := peer.PullTag.Call(ctx, peer.NewClient(s.wire.Client()), h.Peer, peer.ImageQuery{Image: image})
 	if err == nil {
 		err = s.engine.Fetch(ctx, pin.Image)
 	}

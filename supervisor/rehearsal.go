@@ -5,6 +5,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/base/tempname"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/data/sandbox"
 	"github.com/supervisord/supervisord/internal/data/tasks"
@@ -25,7 +26,7 @@ func (s *Daemon) assembleSandbox() {
 			return named.Pin.Image, err
 		},
 	}
-	s.node.Loops.RehearsalImages = images.NewStep()
+	s.node.Loops.AddStep("rehearsal image collector", follow.CaughtUp, images.NewStep())
 	s.sandbox = sandbox.NewHost(sandbox.Options{
 		Containers: sandboxContainers{s.engine, s.data, s.node.Tasks}, Connect: sandbox.Postgres(databaseContainers{s.engine}), Log: log,
 		Prepare: func(ctx context.Context, o rehearsal.Order) func() {

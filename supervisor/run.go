@@ -5,18 +5,15 @@ import (
 	"errors"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/idle"
 	"github.com/supervisord/supervisord/internal/cluster/membership"
-	"github.com/supervisord/supervisord/internal/cluster/peer"
-	"github.com/supervisord/supervisord/internal/cluster/pool"
 	"github.com/supervisord/supervisord/internal/data/disks"
 	"github.com/supervisord/supervisord/internal/host/docker"
 	"github.com/supervisord/supervisord/internal/host/images"
-	"github.com/supervisord/supervisord/internal/host/instances"
 	"github.com/supervisord/supervisord/internal/host/upkeep"
 	"github.com/supervisord/supervisord/internal/project/specsync"
 	"github.com/supervisord/supervisord/internal/project/watch"
-	"github.com/supervisord/supervisord/raftstore/wire"
 )
 
 // Run runs until the context is done or a component fails, and returns the
@@ -35,27 +32,27 @@ func (s *Daemon) Run(ctx context.Context) error {
 // addServingLoops provides the loops that serve clients, other hosts and systemd, and that watch this host.
 func (s *Daemon) addServingLoops(edits chan specsync.Edit) {
 	l := &s.node.Loops
-	l.FileWatcher = func(ctx context.Context) error {
+	l.Add("file watcher", follow.AnyState, func(ctx context.Context) error {
 		file := specsync.NewDiskFile(s.options.Config, s.options.StateDir)
 		return specsync.WatchInputs(ctx, watch.SpecsWithMore(s.file, s.project.host.Paths), file, edits, s.options.Log)
-	}
-	l.API = func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) }
-	l.Watchdog = func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.Alive) }
-	l.FileServer = s.serveFiles
-	l.Announce = s.announce
-	l.Health = s.health.Run
-	l.History = s.history.Run
-	l.Ports = s.runPorts
-	l.RaftWatch = s.store.Watch
-	l.System = s.system.Step
-	l.Disks = s.disks.Run
+	})
+	l.Add("API", follow.AnyState, func(ctx context.Context) error { return s.listeners.Serve(ctx, s.backend()) })
+	l.Add("systemd watchdog", follow.AnyState, func(ctx context.Context) error { return s.notify.Watchdog(ctx, s.node.Alive) })
+	l.Add("file server", follow.AnyState, s.serveFiles)
+	l.Add("systemd readiness", follow.AnyState, s.announce)
+	l.Add("host health", follow.AnyState, s.health.Run)
+	l.Add("history", follow.AnyState, s.history.Run)
+	l.Add("port filter", follow.AnyState, s.runPorts)
+	l.Add("Raft log watcher", follow.AnyState, s.store.Watch)
+	l.AddStep("operating system", follow.AnyState, s.system.Step)
+	l.Add("disk watcher", follow.AnyState, s.disks.Run)
 	if s.member != nil {
-		l.Membership = s.member.Run
-		l.PeerAPI = s.serveHosts
-		l.HandOver = s.handOver
+		l.Add("membership", follow.AnyState, s.member.Run)
+		l.Add("peer API", follow.AnyState, s.serveHosts)
+		l.Add("leadership handover", follow.AnyState, s.handOver)
 	}
 	if s.options.Idle != nil {
-		l.Idle = idle.Watcher{Cluster: s.replica, Machine: s.health.MachineUse, Set: s.options.Idle}.Run
+		l.Add("idle watcher", follow.AnyState, idle.Watcher{Cluster: s.replica, Machine: s.health.MachineUse, Set: s.options.Idle}.Run)
 	}
 }
 
@@ -65,42 +62,19 @@ func (s *Daemon) addEngineLoops() {
 	host := s.options.Host
 	log := s.options.Log
 	cluster := s.node.Cluster
-	l.Copies = s.project.copies.NewStep(cluster.Settled)
-	l.OneOffs = s.engine.OneOffs().Sweep
-	l.VolumeMeter = disks.Meter{
+	l.AddStep("mounted files", follow.AnyState, s.project.copies.NewStep(cluster.Settled))
+	l.Add("one-off container collector", follow.AnyState, s.engine.OneOffs().Sweep)
+	l.AddStep("volume meter", follow.Current, disks.Meter{
 		Host: host, Cluster: cluster, Engine: s.engine, Urgent: s.disks.Runaway, Log: log.With("part", "volumes"),
-	}.NewStep()
-	l.Unapplied = s.unapplied().NewStep(cluster)
-	l.ImageGC = images.NewGC(cluster, removeImage(s.engine), log.With("part", "images")).NewStep()
-	l.JobImages = s.jobImages.Run
-	l.Tags = s.tags.NewStep(cluster)
-	l.NetworkGC = docker.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: cluster.Connected}.NewStep()
+	}.NewStep())
+	l.AddStep("unapplied settings", follow.Current, s.unapplied().NewStep(cluster))
+	l.AddStep("image collector", follow.Current, images.NewGC(cluster, removeImage(s.engine), log.With("part", "images")).NewStep())
+	l.Add("job images", follow.AnyState, s.jobImages.Run)
+	l.AddStep("tag mover", follow.Current, s.tags.NewStep(cluster))
+	l.AddStep("network collector", follow.Current, docker.NetworkGC{Engine: s.engine, Current: s.replica.Current, Connected: cluster.Connected}.NewStep())
 	keepLog := log.With("part", "keep")
-	l.KeepVolumes = upkeep.KeptVolumes{Host: host, Hold: s.data.HoldVolumes, Log: keepLog}.NewStep()
-	l.KeepImages = upkeep.KeptImages{Host: host, Engine: s.engine, Store: s.imageCopies(), Log: keepLog}.NewStep()
-}
-
-// serveHosts serves other hosts and joining hosts.
-func (s *Daemon) serveHosts(ctx context.Context) error {
-	log := s.options.Log.With("part", "peer")
-	services := s.node.Services(s.store, imageSource{s.engine, &s.pulls, s.imageCopies()}, s.instances(), s.balance)
-	services.History = s.history
-	services.Project = hostProject{s.project.host, s.engine}
-	services.Files = s.files
-	services.Checks = s.checks
-	services.Registry = registry{s}
-	services.Migrations = s.sandbox
-	services.SavedLogs = instances.All{Host: s.options.Host, Local: s.instances()}
-	sealKey := func(id string) []byte {
-		key, err := s.keys.Key(id)
-		if err != nil {
-			return nil
-		}
-		return key
-	}
-	machines := pool.BootServer{Cluster: s.node.Cluster, Binary: s.binary, Log: log}
-	joining := machines.Handler(membership.NewJoinHandler(s.node.Cluster, sealKey, log))
-	return s.wire.Serve(ctx, s.withSources(peer.Handler(services, wire.Caller, log)), joining)
+	l.AddStep("volumes of sleeping services", follow.Current, upkeep.KeptVolumes{Host: host, Hold: s.data.HoldVolumes, Log: keepLog}.NewStep())
+	l.AddStep("images of sleeping services", follow.Current, upkeep.KeptImages{Host: host, Engine: s.engine, Store: s.imageCopies(), Log: keepLog}.NewStep())
 }
 
 // handOver transfers the leadership as soon as the context is done, without

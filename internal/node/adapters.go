@@ -46,9 +46,6 @@ func targetOf(c state.Cluster, k agent.Container) sample.Target {
 	return t
 }
 
-// The agent finds this interface with a type assertion, which would fail silently.
-var _ agent.WorkReader = (*sample.Sampler)(nil)
-
 // mayBeChosen reports whether the work of a service's instances can decide which one leaves, or whether they sleep.
 func mayBeChosen(c state.Cluster, service string) bool {
 	instances := 0

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/autoscale"
@@ -91,7 +92,7 @@ type Node struct {
 	disk   func() problems.Disk
 	system maintenance.System
 	// Loops has the loops of the optional components. The daemon adds its loops before Run.
-	Loops Loops
+	Loops follow.Loops
 }
 
 // Assemble connects the components of one host without starting them. If Certs
@@ -108,7 +109,7 @@ func Assemble(p Parts) *Node {
 	n.assembleStateCheck(p)
 	n.assembleImageFiles(p)
 	if n.Network != nil {
-		n.Loops.LinkReports = n.linkReporter(p)
+		n.Loops.AddStep("broken links", follow.Current, n.linkReporter(p))
 	}
 	n.avoidance = avoid.New(p.Conditions, part("nginx"))
 	n.Agent = agent.New(n.agentOptions(p, part("agent")))
@@ -119,7 +120,7 @@ func Assemble(p Parts) *Node {
 			Host: host, Cluster: n.Cluster, Runtime: p.Runtime, Log: part("metrics"),
 			Addresses: func() map[string]string { return runningAt(n.Agent.Containers()) },
 		})
-		n.Loops.Metrics = n.metrics.Run
+		n.Loops.Add("application metrics", follow.AnyState, n.metrics.Run)
 	}
 	if p.Releases != nil {
 		r := *p.Releases
@@ -138,7 +139,7 @@ func Assemble(p Parts) *Node {
 	n.assembleRemoval(p)
 	if p.Others != nil {
 		n.discovery = adoption.NewDiscovery(host, n.Cluster, p.Others, part("adoption"))
-		n.Loops.Adoption = n.discovery.NewStep()
+		n.Loops.AddStep("adoption", follow.Current, n.discovery.NewStep())
 		n.Candidates = adoption.NewCandidates(host, n.Cluster, p.Others, probeForeign(p.Prober), p.Peers)
 	}
 	return n
@@ -152,11 +153,11 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		o := *p.Certs
 		o.Host, o.Cluster, o.Log, o.Peers, o.Logger = host, n.Cluster, p.Log, p.Peers, part("certs")
 		n.Certs = certs.NewCertifier(o)
-		n.Loops.Certs = n.Certs.Run
+		n.Loops.Add("certificates", follow.AnyState, n.Certs.Run)
 	}
 	if p.DiskMark != "" {
 		n.marker = witness.NewMarker(host, p.DiskMark, n.Cluster, part("storage"))
-		n.Loops.DiskMark = n.marker.Step
+		n.Loops.AddStep("disk mark", follow.Current, n.marker.Step)
 	}
 	n.assembleNetwork(p)
 	n.assembleNames(p)
@@ -175,7 +176,7 @@ func (n *Node) assembleAgentHelpers(p Parts) {
 		}
 		o.Spare = func() map[string]int64 { return problems.SpareDisk(n.view.Round().Facts) }
 		n.Tasks = tasks.NewRunner(o)
-		n.Loops.Tasks = n.Tasks.Run
+		n.Loops.Add("tasks", follow.CaughtUp, n.Tasks.Run)
 	}
 	n.assembleArchiver(p)
 }
@@ -190,7 +191,7 @@ func (n *Node) assembleLeader(p Parts) {
 	o.FrontPages = n.assembleFrontPages(p)
 	if n.frames = n.newFrameCopier(p); n.frames != nil {
 		o.Inherit = n.frames.HandOver
-		n.Loops.Frames = n.frames.Run
+		n.Loops.Add("frame copier", follow.AnyState, n.frames.Run)
 	}
 	if n.Releases != nil {
 		o.Reachable = n.Releases.Reachable
@@ -207,9 +208,9 @@ func (n *Node) assembleLeader(p Parts) {
 		o.Memory = memory.Found
 		o.Outlook = func() (map[string]int, time.Time) { found := days.Outlook(); return found.Needed, found.FullAt }
 		o.Expected = days.Expected
-		n.Loops.MemoryForecast = memory.Lead
-		n.Loops.DailyForecast = days.Lead
-		n.Loops.ScalingPreview = previewer.Lead
+		n.Loops.Add("memory forecast", follow.Leader, memory.Lead)
+		n.Loops.Add("daily forecast", follow.Leader, days.Lead)
+		n.Loops.Add("scaling preview", follow.Leader, previewer.Lead)
 	}
 	if n.health != nil {
 		log := p.Logger.With("part", "notify")
@@ -217,10 +218,10 @@ func (n *Node) assembleLeader(p Parts) {
 			Host: p.Self.Name, Cluster: n.Cluster, Alive: n.Alive, UIURL: p.UIURL, Log: log,
 			Problems: func() []problems.Problem { return problems.Find(n.Symptoms()) },
 		})
-		n.Loops.Alerts = notify.Watcher{Look: n.Symptoms, Log: proposer, Logger: log}.Lead
-		n.Loops.Notifier = n.Notifier.Lead
+		n.Loops.Add("alerts", follow.Leader, notify.Watcher{Look: n.Symptoms, Log: proposer, Logger: log}.Lead)
+		n.Loops.Add("notifier", follow.Leader, n.Notifier.Lead)
 		publisher := publish.Publisher{Cluster: n.Cluster, Look: n.Symptoms, Log: proposer, Logger: p.Logger.With("part", "publish")}
-		n.Loops.Publisher = publisher.Lead
+		n.Loops.Add("address publisher", follow.Leader, publisher.Lead)
 	}
 	n.assemblePool(p, proposer)
 	n.assembleMaintenance(p, proposer)
@@ -245,7 +246,7 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
 		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
 		Replica: n.Cluster, Report: n.Cluster, Connected: n.Cluster.Connected, Now: n.Cluster.Now,
-		Detours: n.avoidance, LacksWAL: p.LacksWAL, HostGrace: p.Grace, Log: log,
+		Work: p.Work, Redirect: p.Redirect, Borrower: n.Cluster, Detours: n.avoidance, LacksWAL: p.LacksWAL, HostGrace: p.Grace, Log: log,
 	}
 	if n.marker != nil {
 		o.Connected = n.marker.Connected
@@ -253,10 +254,8 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	if n.imageFiles != nil {
 		o.ImageFiles = n.imageFiles
 	}
-	o.Work, _ = p.Sampler.(agent.WorkReader)
 	if p.LongRequests != nil {
-		peers, _ := p.Peers.(requestPeers)
-		n.requests = &longRequests{host: p.Self.Name, current: n.Cluster.Current, local: p.LongRequests, peers: peers, log: log}
+		n.requests = &longRequests{host: p.Self.Name, current: n.Cluster.Current, local: p.LongRequests, peers: p.Peers, log: log}
 		o.Awaited = n.requests.awaited
 	}
 	if p.Logs != nil {
@@ -334,19 +333,19 @@ func (n *Node) reported(r exchange.Report) {
 
 // Run runs the node until the context is done or a component fails.
 func (n *Node) Run(ctx context.Context, edits <-chan specsync.Edit) error {
-	loops := n.Loops
-	loops.Registration = n.Cluster.Run
-	loops.Agent = n.Agent.Run
-	loops.Observer = n.Observer.Run
-	loops.Reports = n.sender.Run
-	loops.LeaderView = n.view.Run
-	loops.Planner = n.Leader.Lead
-	loops.ComposeFile = func(ctx context.Context) error { return n.sync.Run(ctx, edits) }
+	loops := slices.Clone(n.Loops)
+	loops.Add("registration", follow.AnyState, n.Cluster.Run)
+	loops.Add("agent", follow.AnyState, n.Agent.Run)
+	loops.Add("observer", follow.AnyState, n.Observer.Run)
+	loops.Add("report sender", follow.AnyState, n.sender.Run)
+	loops.Add("copy of the leader's round", follow.AnyState, n.view.Run)
+	loops.Add("planner", follow.LeaderAlone, n.Leader.Lead)
+	loops.Add("compose file sync", follow.AnyState, func(ctx context.Context) error { return n.sync.Run(ctx, edits) })
 	host := follow.Host{Cluster: n.Cluster, WhileLeader: n.Log.WhileLeader}
 	if n.StateCheck != nil {
 		host.WhileLeader = n.StateCheck.WhileLeader
 	}
-	return host.Run(ctx, loops.table())
+	return host.Run(ctx, loops)
 }
 
 // Close releases what Assemble opened.

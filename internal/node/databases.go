@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
-	"github.com/supervisord/supervisord/internal/cluster/peer"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/data/locks"
 	"github.com/supervisord/supervisord/internal/helper/relay"
 	"github.com/supervisord/supervisord/internal/helper/socket"
@@ -25,13 +25,6 @@ type GuardParts struct {
 	Relays  relay.Dirs
 }
 
-// ownerPeers is the part of *peer.Client that traces connections.
-type ownerPeers interface {
-	Owners(ctx context.Context, address string, conns []socket.Conn) ([]string, error)
-}
-
-var _ ownerPeers = (*peer.Client)(nil)
-
 // assembleDatabases creates the database monitor and the guard of migrations. It returns the source of
 // the samples for the leader, or nil.
 func (n *Node) assembleDatabases(p Parts) func() []exchange.Database {
@@ -43,7 +36,7 @@ func (n *Node) assembleDatabases(p Parts) func() []exchange.Database {
 		n.Guard = locks.New(locks.Options{
 			Host: p.Self.Name, Cluster: n.Cluster, Open: p.Guard.Open, Clients: n.owners.Clients, Log: p.Logger.With("part", "locks"),
 		})
-		n.Loops.Locks = n.Guard.Run
+		n.Loops.Add("migration guard", follow.AnyState, n.Guard.Run)
 	}
 	if p.Databases == nil {
 		return nil
@@ -53,7 +46,7 @@ func (n *Node) assembleDatabases(p Parts) func() []exchange.Database {
 	o.Addresses = func() map[string]string { return addressesOf(n.Agent.Containers(), n.Network) }
 	o.Propose = n.Cluster.Propose
 	n.databases = databases.NewWatcher(o)
-	n.Loops.Databases = n.databases.Run
+	n.Loops.Add("database monitor", follow.AnyState, n.databases.Run)
 	return func() []exchange.Database {
 		_, news := n.databaseSamples()
 		return databases.Merge(n.databases.Fresh(), news)
@@ -96,11 +89,10 @@ func (n *Node) remoteOwners(ctx context.Context, server string, conns [][2]netip
 	c, _ := n.Cluster.Current()
 	hosts := slices.Collect(c.Hosts.Values())
 	at := slices.IndexFunc(hosts, func(h state.Host) bool { return h.Server == server })
-	peers, ok := n.Peers.(ownerPeers)
-	if at < 0 || !ok {
+	if at < 0 || n.Peers == nil {
 		return nil, fmt.Errorf("server %s is not in the cluster", server)
 	}
-	ids, err := peers.Owners(ctx, hosts[at].Peer, conns)
+	ids, err := n.Peers.Owners(ctx, hosts[at].Peer, conns)
 	if err != nil {
 		return nil, fmt.Errorf("trace connections on %s: %w", hosts[at].Name, err)
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/host/helpers"
 )
 
@@ -33,5 +34,5 @@ func (n *Node) assembleHelpers(p Parts) {
 			return nil
 		},
 	})
-	n.Loops.Helpers = n.Helpers.Run
+	n.Loops.Add("outdated helpers", follow.AnyState, n.Helpers.Run)
 }

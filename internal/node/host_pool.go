@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/pool"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -20,8 +21,8 @@ func (n *Node) assemblePool(p Parts, log pool.Log) {
 	if p.Tasks != nil {
 		m.Fingerprint = p.Tasks.Machine
 	}
-	n.Loops.PoolClaim = m.Claim
-	n.Loops.Pool = m.Lead
+	n.Loops.AddStep("pool claim", follow.AnyState, m.Claim)
+	n.Loops.Add("host pool", follow.Leader, m.Lead)
 }
 
 // ProbePoolHost implements pool.Manager.Probe.

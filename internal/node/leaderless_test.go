@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/maintenance"
 	"github.com/supervisord/supervisord/internal/cluster/replica"
 	"github.com/supervisord/supervisord/internal/cluster/replica/replicatest"
@@ -147,7 +148,7 @@ func (h *testHost) assemble() {
 	h.t.Cleanup(func() { h.must(h.node.Close()) })
 }
 
-// addDaemonLoops adds the loops that need a real host, as package daemon does.
+// addDaemonLoops adds the loops that need a real host, as package supervisor does.
 func (h *testHost) addDaemonLoops(dockerHost string) {
 	log := slog.New(slog.DiscardHandler)
 	cli, err := docker.Dial(h.t.Context(), docker.Options{Host: dockerHost, Cluster: "tested", Log: log})
@@ -157,12 +158,12 @@ func (h *testHost) addDaemonLoops(dockerHost string) {
 	copies := &resolve.Copies{Host: "a", Cluster: cluster, Dir: h.path("mounted"), ProgramDir: h.path("programs"), Log: log}
 	hold := func(context.Context, []string) error { return h.remove("volume holder") }
 	l := &h.node.Loops
-	l.Copies = copies.NewStep(cluster.Settled)
-	l.ImageGC = images.NewGC(cluster, func(context.Context, string) error { return h.remove("image") }, log).NewStep()
-	l.NetworkGC = docker.NetworkGC{Engine: cli, Current: cluster.Current, Connected: cluster.Connected}.NewStep()
-	l.KeepVolumes = upkeep.KeptVolumes{Host: "a", Hold: hold, Log: log}.NewStep()
-	l.KeepImages = upkeep.KeptImages{Host: "a", Store: upkeep.ImageStore{Dir: h.path("images")}, Log: log}.NewStep()
-	l.Maintenance = maintenance.Host{Name: "a", Cluster: cluster, System: fakeSystem{inventory: h.inventory}, Log: log}.Step
+	l.AddStep("mounted files", follow.AnyState, copies.NewStep(cluster.Settled))
+	l.AddStep("image collector", follow.Current, images.NewGC(cluster, func(context.Context, string) error { return h.remove("image") }, log).NewStep())
+	l.AddStep("network collector", follow.Current, docker.NetworkGC{Engine: cli, Current: cluster.Current, Connected: cluster.Connected}.NewStep())
+	l.AddStep("volumes of sleeping services", follow.Current, upkeep.KeptVolumes{Host: "a", Hold: hold, Log: log}.NewStep())
+	l.AddStep("images of sleeping services", follow.Current, upkeep.KeptImages{Host: "a", Store: upkeep.ImageStore{Dir: h.path("images")}, Log: log}.NewStep())
+	l.AddStep("host maintenance", follow.Current, maintenance.Host{Name: "a", Cluster: cluster, System: fakeSystem{inventory: h.inventory}, Log: log}.Step)
 }
 
 func (h *testHost) start() {

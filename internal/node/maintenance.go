@@ -1,6 +1,9 @@
 package node
 
-import "github.com/supervisord/supervisord/internal/cluster/maintenance"
+import (
+	"github.com/supervisord/supervisord/internal/cluster/follow"
+	"github.com/supervisord/supervisord/internal/cluster/maintenance"
+)
 
 // assembleMaintenance adds the loops that update and reboot hosts.
 func (n *Node) assembleMaintenance(p Parts, log maintenance.Proposer) {
@@ -10,6 +13,6 @@ func (n *Node) assembleMaintenance(p Parts, log maintenance.Proposer) {
 	logger := p.Logger.With("part", "maintenance")
 	n.system = p.System
 	n.Maintenance = maintenance.Host{Name: p.Self.Name, Cluster: n.Cluster, System: p.System, Look: n.Symptoms, Log: logger}
-	n.Loops.Maintenance = n.Maintenance.Step
-	n.Loops.MaintenanceRounds = maintenance.Leader{Cluster: n.Cluster, Look: n.Symptoms, Log: log, Logger: logger}.Lead
+	n.Loops.AddStep("host maintenance", follow.Current, n.Maintenance.Step)
+	n.Loops.Add("maintenance rounds", follow.Leader, maintenance.Leader{Cluster: n.Cluster, Look: n.Symptoms, Log: log, Logger: logger}.Lead)
 }

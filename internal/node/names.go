@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/data/tunnel"
 	"github.com/supervisord/supervisord/internal/host/names"
 	"github.com/supervisord/supervisord/internal/host/network"
@@ -21,7 +22,7 @@ func (n *Node) assembleNetwork(p Parts) {
 	o.Tunneled = func(c state.Cluster) []state.Instance { return tunnel.Served(wantedTunnels(c), p.Self.Name) }
 	o.Balanced = n.balanced
 	n.Network = network.New(o)
-	n.Loops.Network = n.Network.Run
+	n.Loops.Add("relays", follow.AnyState, n.Network.Run)
 }
 
 // assembleNames creates the component that balances service names. It must follow assembleNetwork.
@@ -37,7 +38,7 @@ func (n *Node) assembleNames(p Parts) {
 	o.Containers = n.namedContainers
 	o.Relays = relayStatus{n.Network}
 	n.names = names.New(o)
-	n.Loops.Names = n.names.Run
+	n.Loops.Add("service names", follow.AnyState, n.names.Run)
 }
 
 func (n *Node) namedContainers() (all []names.Local, listed bool) {

@@ -14,12 +14,14 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/cluster/pool"
 	"github.com/supervisord/supervisord/internal/cluster/replica"
+	"github.com/supervisord/supervisord/internal/cluster/statecheck"
 	"github.com/supervisord/supervisord/internal/data/pitr"
 	"github.com/supervisord/supervisord/internal/data/standby"
 	"github.com/supervisord/supervisord/internal/data/tasks"
 	"github.com/supervisord/supervisord/internal/data/tunnel"
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/decide/traffic"
+	"github.com/supervisord/supervisord/internal/helper/socket"
 	"github.com/supervisord/supervisord/internal/host/adoption"
 	"github.com/supervisord/supervisord/internal/host/agent"
 	"github.com/supervisord/supervisord/internal/host/images"
@@ -43,6 +45,7 @@ import (
 	"github.com/supervisord/supervisord/internal/project/specsync"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
+	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
 )
 
@@ -55,6 +58,7 @@ type Log interface {
 	HandOver(ctx context.Context, among ...string) error
 	// InContact reports whether a message from another server arrived recently.
 	InContact(server string) bool
+	Members() []raftstore.Member
 }
 
 // Peers combines the calls that the components make to other hosts' daemons, by
@@ -63,6 +67,8 @@ type Peers interface {
 	clusterPeers
 	workPeers
 	instancePeers
+	statePeers
+	trafficPeers
 }
 
 type clusterPeers interface {
@@ -87,6 +93,18 @@ type instancePeers interface {
 	history.Peers
 	// Ping checks whether a daemon is reachable.
 	Ping(ctx context.Context, address string) error
+}
+
+type statePeers interface {
+	peer.Lenders
+	statecheck.Peers
+	Frames(ctx context.Context, address string, newest map[string]time.Time) (exchange.Memory, error)
+}
+
+type trafficPeers interface {
+	callback.GaugePeers
+	LongRequests(ctx context.Context, address string) (map[string]int, error)
+	Owners(ctx context.Context, address string, conns []socket.Conn) ([]string, error)
 }
 
 var _ Peers = (*peer.Client)(nil)
@@ -118,6 +136,11 @@ type Parts struct {
 	Balance agent.LoadBalancer
 	Prober  agent.Prober
 	Sampler Sampler
+	// Work is as in agent.Options. Saturation measures whether an instance is full. Both may be nil.
+	Work       agent.WorkReader
+	Saturation func(context.Context, sample.Target) (sample.Saturation, error)
+	// Redirect is as in agent.Options.
+	Redirect func(context.Context, state.Service, agent.Container) string
 	// Visit is nil if no front page is requested.
 	Visit frontpage.Visitor
 	// Access returns what nginx has logged since the last call, by instance
@@ -135,7 +158,7 @@ type Parts struct {
 	// InFlight counts the requests awaiting a response, by address. It includes
 	// IPv6 addresses only if ipv6 is set. It may be nil.
 	InFlight func(ipv6 bool) (map[string]int, error)
-	// LongRequests implements peer.LongRequests. It may be nil.
+	// LongRequests serves the call peer.LongRequests. It may be nil.
 	LongRequests func() (map[string]int, error)
 	// Dial connects to an instance on another host. If it is nil, TCP is used.
 	Dial func(ctx context.Context, address string) error
@@ -161,15 +184,13 @@ type Parts struct {
 	Record  func(exchange.Report)
 	Logger  *slog.Logger
 
-	// The remaining fields are not in the released supervisor.Parts.
-
 	// RunHook is agent.Options.RunHook.
 	RunHook func(ctx context.Context, container string, h state.Hook, output io.Writer) (int, error)
 	// Health reports on this host. Nil disables alerts and notifications.
 	Health HostHealth
 	// Disk reports on this host's disks. It may be nil.
 	Disk func() problems.Disk
-	// DiskMark is the file of package diskmark. If it is empty, a disk that has gone back in time is not detected.
+	// DiskMark is the file of witness.Marker. If it is empty, a disk that has gone back in time is not detected.
 	DiskMark string
 	// System updates and reboots this host. Nil disables maintenance.
 	System maintenance.System

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/data/pitr"
 	"github.com/supervisord/supervisord/internal/data/standby"
 	"github.com/supervisord/supervisord/internal/data/tunnel"
@@ -31,7 +32,7 @@ func (n *Node) assembleTunnels(p Parts) {
 		return all, listed
 	}
 	n.tunnels = tunnel.New(o)
-	n.Loops.Tunnels = n.tunnels.Step
+	n.Loops.AddStep("tunnels", follow.Current, n.tunnels.Step)
 }
 
 // tunnelTargets returns the containers on this host that the gateway and tunnels can lead to.
@@ -53,7 +54,7 @@ func (n *Node) assembleArchiver(p Parts) {
 	o.Derive = n.Certs.Derive
 	o.Machine = n.Tasks.Machine
 	n.archiver = pitr.New(o)
-	n.Loops.Archiver = n.archiver.Run
+	n.Loops.Add("WAL archiver", follow.CaughtUp, n.archiver.Run)
 }
 
 // assemblePairs creates the component that operates PostgreSQL primaries and standbys.
@@ -66,5 +67,5 @@ func (n *Node) assemblePairs(p Parts) {
 	o.Containers = n.tunnels.Containers
 	o.TunnelDir = n.tunnels.Dir
 	n.pairs = standby.New(o)
-	n.Loops.Pairs = n.pairs.Run
+	n.Loops.Add("standbys and leases", follow.AnyState, n.pairs.Run)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/ingress/frontpage"
 	"github.com/supervisord/supervisord/internal/state"
@@ -15,7 +16,7 @@ func (n *Node) assembleFrontPages(p Parts) func() map[string]plan.FrontPage {
 		return nil
 	}
 	trials := &frontpage.Trials{Cluster: n.Cluster, Visit: p.Visit, Changed: func() { n.Leader.Wake() }, Log: p.Logger.With("part", "leader")}
-	n.Loops.FrontPages = trials.Lead
+	n.Loops.Add("front pages", follow.Leader, trials.Lead)
 	return trials.Pages
 }
 

@@ -1,13 +1,16 @@
 package node
 
-import "github.com/supervisord/supervisord/internal/host/upkeep"
+import (
+	"github.com/supervisord/supervisord/internal/cluster/follow"
+	"github.com/supervisord/supervisord/internal/host/upkeep"
+)
 
 // assembleRemoval creates the component that carries out the removals of side projects.
 func (n *Node) assembleRemoval(p Parts) {
-	n.Loops.Removal = upkeep.Remover{
+	n.Loops.AddStep("project removal", follow.Current, upkeep.Remover{
 		Host: p.Self.Name, Cluster: n.Cluster, Services: n.servicesWithContainers, Steps: p.Removal,
 		Log: p.Logger.With("part", "removal"),
-	}.NewStep()
+	}.NewStep())
 }
 
 // servicesWithContainers implements upkeep.Remover.Services.

@@ -8,16 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/state"
 )
-
-// requestPeers is the optional part of Peers.
-type requestPeers interface {
-	LongRequests(ctx context.Context, address string) (map[string]int, error)
-}
-
-var _ requestPeers = (*peer.Client)(nil)
 
 // longRequestsTimeout is the timeout for the other hosts' counts.
 const longRequestsTimeout = 2 * time.Second
@@ -28,12 +20,9 @@ type longRequests struct {
 	current func() (state.Cluster, <-chan struct{})
 	local   func() (map[string]int, error)
 	// peers may be nil.
-	peers requestPeers
+	peers trafficPeers
 	log   *slog.Logger
 }
-
-// Count implements peer.LongRequests.
-func (l *longRequests) Count() (map[string]int, error) { return l.local() }
 
 // awaited implements agent.Options.Awaited. A host that does not respond delays no stop.
 func (l *longRequests) awaited(ctx context.Context, address string) bool {

@@ -10,30 +10,16 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/replica"
 	"github.com/supervisord/supervisord/internal/ingress/files"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/raftstore"
-)
-
-// serverLister is the optional part of a Log.
-type serverLister interface {
-	Members() []raftstore.Member
-}
-
-// assembleBorrower finds these interfaces with type assertions, which would fail silently.
-var (
-	_ serverLister = (*raftstore.Store)(nil)
-	_ peer.Lenders = (*peer.Client)(nil)
 )
 
 // assembleBorrower creates the component that gets routes from other members while this host has no leader.
 func (n *Node) assembleBorrower(p Parts) {
-	peers, canBorrow := p.Peers.(peer.Lenders)
-	log, canList := p.Log.(serverLister)
-	if !canBorrow || !canList {
+	if p.Peers == nil {
 		return
 	}
 	members := func() (addresses []string) {
 		c, _, _ := n.Cluster.Newest()
-		for _, s := range log.Members() {
+		for _, s := range p.Log.Members() {
 			// A host pool can be large, and has the same network as the voters.
 			if h, _ := c.HostOfServer(s.ID); s.ID != p.Self.Server && !c.InPool(h.Name) {
 				addresses = append(addresses, s.Address)
@@ -41,7 +27,7 @@ func (n *Node) assembleBorrower(p Parts) {
 		}
 		return addresses
 	}
-	n.Loops.Borrower = peer.Borrower{Cluster: n.Cluster, Peers: peers, Members: members, Log: p.Logger.With("part", "cluster")}.Run
+	n.Loops.Add("borrowed routes", follow.AnyState, peer.Borrower{Cluster: n.Cluster, Peers: p.Peers, Members: members, Log: p.Logger.With("part", "cluster")}.Run)
 }
 
 // newest is a follow.Cluster whose state may be borrowed.
@@ -63,12 +49,12 @@ func (n *Node) assembleImageFiles(p Parts) {
 	o := *p.ImageFiles
 	o.Host, o.Cluster, o.Now, o.Log = p.Self.Name, newest{n.Cluster}, n.Cluster.Now, p.Logger.With("part", "files")
 	n.imageFiles = files.NewCopier(o)
-	n.Loops.ImageFiles = func(ctx context.Context) error {
+	n.Loops.Add("files from images", follow.AnyState, func(ctx context.Context) error {
 		if err := n.Cluster.AwaitRoutable(ctx); err != nil {
 			return err
 		}
 		return n.imageFiles.Run(ctx)
-	}
+	})
 }
 
 // linkReportInterval is the interval at which the network measures the links.

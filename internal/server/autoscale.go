@@ -16,11 +16,6 @@ type autoscaleEdit struct {
 	By     string             `json:"by,omitempty"`
 }
 
-// autoscaleEditor is a ReleaseBackend that can edit the text of a compose file.
-type autoscaleEditor interface {
-	SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error)
-}
-
 // scalingParams returns the query parameters of a preview.
 func scalingParams() (params []param) {
 	const meaning = "Proposed value of this x-autoscale key: a count, a rate per second, seconds, or a fraction (0.7 is 70%)"
@@ -39,7 +34,6 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	c := s.current(r)
 	service, ok := c.Spec.Services[name]
-	editor, editable := s.backend.ReleaseBackend.(autoscaleEditor)
 	switch {
 	case !ok:
 		return nil, noService(name)
@@ -53,10 +47,10 @@ func (s *server) editAutoscale(r *http.Request) (any, error) {
 	case len(keys) == 0:
 		active, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
 		return api.Deployed{Release: s.view(r).release(active), Unchanged: true, LastEvent: c.LastEvent}, nil
-	case !editable || c.Spec.Source == "":
+	case c.Spec.Source == "":
 		return nil, &api.Error{Status: http.StatusConflict, Message: "the text of the active compose file is not available", Hint: "edit the file and deploy it"}
 	}
-	text, err := editor.SetAutoscale([]byte(c.Spec.Source), state.Unqualify(c.Scope(), name), keys)
+	text, err := s.backend.SetAutoscale([]byte(c.Spec.Source), state.Unqualify(c.Scope(), name), keys)
 	if err != nil {
 		return nil, &api.Error{Status: http.StatusConflict, Message: "the scaling settings " + err.Error(), Hint: "edit the compose file and deploy it"}
 	}

@@ -85,6 +85,8 @@ type ReleaseBackend interface {
 	HaveImages(ctx context.Context, services []string) error
 	// AllPulls returns the progress of image pulls on all hosts.
 	AllPulls(ctx context.Context) []api.ImagePull
+	// SetAutoscale edits a service's x-autoscale in the text of the compose file.
+	SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error)
 }
 
 // AdoptionBackend finds the containers of other tools.

@@ -24,6 +24,8 @@ const (
 	Current
 	// Leader runs a loop whenever this host is the leader.
 	Leader
+	// LeaderAlone is like Leader, but starts a new term without waiting for the other Leader loops to stop.
+	LeaderAlone
 )
 
 // Func runs until its context is canceled or it has no work left. An error stops all loops.
@@ -33,19 +35,27 @@ type Func func(context.Context) error
 type Loop struct {
 	Name  string
 	Needs Need
-	// A row has either Step or Run. Both are nil if this host lacks the component.
+	// A row has either Step or Run.
 	Step Step
-	// Run is for a loop that owns goroutines, has other inputs, or starts over in each term.
-	Run Func
-	// Alone lets a Leader loop start a new term without waiting for the other Leader loops to stop.
-	Alone bool
+	Run  Func
 }
 
-// Replica is a Cluster that can lag.
+// Loops is a table of loops.
+type Loops []Loop
+
+// AddStep adds a loop that does its work for one state at a time.
+func (l *Loops) AddStep(name string, needs Need, step Step) {
+	*l = append(*l, Loop{Name: name, Needs: needs, Step: step})
+}
+
+// Add adds a loop that owns goroutines, has other inputs, or starts over in each term.
+func (l *Loops) Add(name string, needs Need, run Func) {
+	*l = append(*l, Loop{Name: name, Needs: needs, Run: run})
+}
+
+// Replica is the state of a daemon.
 type Replica interface {
-	Cluster
-	// Connected reports whether the state is current.
-	Connected() bool
+	Lagging
 	// CaughtUp is closed once the host has caught up since the daemon started.
 	CaughtUp() <-chan struct{}
 }
@@ -58,19 +68,18 @@ type Host struct {
 }
 
 // Run runs loops concurrently. The first error cancels the other loops and is returned.
-func (h Host) Run(ctx context.Context, loops []Loop) error {
+func (h Host) Run(ctx context.Context, loops Loops) error {
 	var all, leading []Func
 	for _, l := range loops {
 		run := h.funcOf(l)
 		switch {
-		case run == nil:
 		case l.Needs == Current && l.Step == nil:
 			return fmt.Errorf("loop %q needs a current state, so it must have a Step", l.Name)
 		case l.Needs == AnyState:
 			all = append(all, run)
 		case l.Needs == CaughtUp, l.Needs == Current:
 			all = append(all, h.afterCatchingUp(run))
-		case l.Needs == Leader && l.Alone:
+		case l.Needs == LeaderAlone:
 			all = append(all, h.asLeader(run))
 		case l.Needs == Leader:
 			leading = append(leading, run)

@@ -24,9 +24,3 @@ func TestStateFromBeforeCatchingUpIsNotCurrent(t *testing.T) {
 		}
 	}
 }
-
-func TestClusterThatCannotLagIsCurrent(t *testing.T) {
-	if _, current := State(struct{ Cluster }{&catchingUp{}}); !current {
-		t.Error("the state is not current")
-	}
-}

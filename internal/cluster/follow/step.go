@@ -60,7 +60,7 @@ const (
 )
 
 // WatchCurrent is like Watch, but postpones each step until the state is current.
-func WatchCurrent(ctx context.Context, cluster Cluster, step Step) error {
+func WatchCurrent(ctx context.Context, cluster Lagging, step Step) error {
 	var seen uint64
 	for {
 		c, changed, current := read(cluster)

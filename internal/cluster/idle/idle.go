@@ -12,7 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
-	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 )
 
 const (
@@ -22,14 +22,9 @@ const (
 	busyDaemon, busyHost = 0.1, 0.5
 )
 
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
-
 // Watcher reports when the daemon becomes idle or active.
 type Watcher struct {
-	Cluster Cluster
+	Cluster follow.Cluster
 	// Machine returns this host's latest resource usage.
 	Machine func() exchange.Machine
 	// Set is called on each change. In production it is [Process.Set].

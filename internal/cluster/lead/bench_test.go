@@ -49,10 +49,14 @@ func newLeader(f *fleet, o lead.Options) leader {
 	o.Host, o.Cluster, o.Log, o.Telemetry = hostName(0), f, f, l.collector
 	o.Grace, o.Logger = plan.DefaultGrace, slog.New(slog.DiscardHandler)
 	l.Leader = lead.New(o)
-	l.handler = handlerOf(peer.Services{Leader: lead.Endpoint{Place: f, Leader: l.Leader, Reported: func(r exchange.Report) {
+	endpoint := lead.Endpoint{Place: f, Leader: l.Leader, Reported: func(r exchange.Report) {
 		l.collector.Report(r)
 		l.Wake()
-	}}})
+	}}
+	l.handler = handlerOf(func(s *peer.Server) {
+		s.ServeReports(endpoint.Report)
+		s.ServeRounds(endpoint.Round)
+	})
 	return l
 }
 

@@ -30,14 +30,11 @@ type follower struct{ *fleet }
 func (follower) Leading() bool         { return false }
 func (f *fleet) LeaderAddress() string { return hostName(1) }
 
-// hostHistory implements peer.Telemetry for any host of a fleet.
-type hostHistory struct {
-	peer.Telemetry
-	*fleet
-}
-
-func (h hostHistory) Recall(_ context.Context, span time.Duration) (exchange.Memory, error) {
-	return h.memory(span, h.hosts), nil
+// serveRecall responds for any host of a fleet.
+func (f *fleet) serveRecall(s *peer.Server) {
+	peer.Recall.Serve(s, func(_ context.Context, q peer.RecallQuery) (exchange.Memory, error) {
+		return f.memory(q.Span, f.hosts), nil
+	})
 }
 
 // peers returns a client whose recalls all get the same response, which is
@@ -53,7 +50,7 @@ func (f *fleet) peers() *peer.Client {
 			return nil, r.Context().Err()
 		}
 		once.Do(func() {
-			response := respond(handlerOf(peer.Services{Telemetry: hostHistory{fleet: f}}), r)
+			response := respond(handlerOf(f.serveRecall), r)
 			header = response.Header
 			body, err = io.ReadAll(response.Body)
 		})
@@ -66,7 +63,12 @@ func (f *fleet) peers() *peer.Client {
 func successor(tb testing.TB, f *fleet, previous *telemetry.Collector) leader {
 	var standby *telemetry.Standby
 	l := newLeader(f, lead.Options{Peers: f.peers(), Inherit: func() time.Duration { return standby.HandOver() }})
-	source := handlerOf(peer.Services{Frames: telemetry.NewStandby(telemetry.StandbyOptions{Cluster: f, Collector: previous})})
+	frames := telemetry.NewStandby(telemetry.StandbyOptions{Cluster: f, Collector: previous})
+	source := handlerOf(func(s *peer.Server) {
+		peer.Frames.Serve(s, func(ctx context.Context, q peer.FramesQuery) (exchange.Memory, error) {
+			return frames.After(ctx, q.Newest)
+		})
+	})
 	standby = telemetry.NewStandby(telemetry.StandbyOptions{
 		Cluster: follower{f}, Collector: l.collector, Electable: func() bool { return previous != nil }, Log: slog.New(slog.DiscardHandler),
 		Fetch: clientOf(func(r *http.Request) (*http.Response, error) { return respond(source, r), nil }).Frames,

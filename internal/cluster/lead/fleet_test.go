@@ -153,8 +153,11 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) { return t
 
 func clientOf(t transport) *peer.Client { return peer.NewClient(&http.Client{Transport: t}) }
 
-func handlerOf(s peer.Services) http.Handler {
-	return peer.Handler(s, func(*http.Request) string { return "" }, slog.New(slog.DiscardHandler))
+// handlerOf returns a handler for the calls that add adds.
+func handlerOf(add func(*peer.Server)) http.Handler {
+	s := peer.NewServer(slog.New(slog.DiscardHandler))
+	add(s)
+	return s.Handler(func(*http.Request) string { return "" })
 }
 
 // respond returns a handler's response without using a network.

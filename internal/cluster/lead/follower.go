@@ -121,7 +121,7 @@ type Endpoint struct {
 	Reported func(exchange.Report)
 }
 
-// Report implements peer.Leader.
+// Report records another host's measurements.
 func (e Endpoint) Report(_ context.Context, r exchange.Report) error {
 	if !e.Place.Leading() {
 		return e.Place.NotLeader()
@@ -130,7 +130,7 @@ func (e Endpoint) Report(_ context.Context, r exchange.Report) error {
 	return nil
 }
 
-// Round implements peer.Leader.
+// Round returns the latest planning round.
 func (e Endpoint) Round(context.Context) (exchange.Round, error) {
 	if !e.Place.Leading() {
 		return exchange.Round{}, e.Place.NotLeader()

@@ -13,17 +13,11 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/capacity"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
 )
-
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-}
 
 // Log is the local Raft log. It never forwards proposals, because a new leader
 // must not commit the results of an earlier leader's rounds.
@@ -57,7 +51,7 @@ type Journal interface {
 // Options configures a Leader.
 type Options struct {
 	Host      string
-	Cluster   Cluster
+	Cluster   follow.Timed
 	Log       Log
 	Telemetry Telemetry
 	// Databases returns the database samples of all hosts. It may be nil.

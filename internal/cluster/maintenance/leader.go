@@ -18,11 +18,9 @@ type Proposer interface {
 
 // Cluster is this host's copy of the state.
 type Cluster interface {
+	follow.Lagging
+	follow.Timed
 	Proposer
-	Current() (state.Cluster, <-chan struct{})
-	Now() time.Time
-	// Connected reports whether the state can be trusted to be current.
-	Connected() bool
 }
 
 // Leader starts and advances rounds while this host is the leader.

@@ -109,8 +109,7 @@ func (h JoinHandler) catchUp(ctx context.Context) error {
 	const within, every = 10 * time.Second, 50 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	replica, ok := h.cluster.(settler)
-	for ok && !replica.Settled() {
+	for !h.cluster.Settled() {
 		if ctxtime.Sleep(ctx, every) != nil {
 			return errors.New("the daemon has just started and has not caught up with the cluster; retry, or join through another host")
 		}
@@ -184,6 +183,3 @@ func known(c state.Cluster, server string) bool {
 	_, ok := c.HostOfServer(server)
 	return ok
 }
-
-// settler is a Cluster that reports whether it has caught up with the Raft log.
-type settler interface{ Settled() bool }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/raftstore"
 	"github.com/supervisord/supervisord/raftstore/pki"
@@ -24,12 +25,12 @@ var ErrLeft = errors.New("this host has left the cluster")
 
 // Cluster provides this host's view of the cluster.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Timed
 	// LeaderAddress returns "" if no leader is known.
 	LeaderAddress() string
+	// Settled reports whether the host has caught up with the Raft log since the daemon started.
+	Settled() bool
 }
 
 // Peers calls other hosts by address.

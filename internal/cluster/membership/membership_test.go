@@ -33,6 +33,12 @@ func (h *firstHost) Current() (state.Cluster, <-chan struct{}) {
 
 func (*firstHost) Now() time.Time        { return time.Now() }
 func (*firstHost) LeaderAddress() string { return "" }
+func (*firstHost) Settled() bool         { return true }
+
+func (h *firstHost) Newest() (c state.Cluster, changed <-chan struct{}, borrowed bool) {
+	c, changed = h.Current()
+	return c, changed, false
+}
 
 func (h *firstHost) Propose(_ context.Context, cmds ...state.Command) error {
 	h.mu.Lock()

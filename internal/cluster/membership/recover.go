@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/seal"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/raftstore"
@@ -30,10 +31,12 @@ type Recovered struct {
 
 // Machine is a copy of the replicated state.
 type Machine interface {
+	follow.Cluster
 	raftstore.Machine
-	Current() (state.Cluster, <-chan struct{})
 	// Err returns the reason the state could not apply the entire Raft log.
 	Err() error
+	// UseCipher lets the state read encrypted entries.
+	UseCipher(state.Cipher)
 }
 
 // Recoverable returns what Recover would keep, without changing anything.
@@ -76,9 +79,7 @@ func Recover(ctx context.Context, o RecoverOptions, r Machine) (Recovered, error
 	if err != nil {
 		return Recovered{}, err
 	}
-	if sealed, ok := r.(cipherUser); ok {
-		sealed.UseCipher(seal.New(o.StateDir))
-	}
+	r.UseCipher(seal.New(o.StateDir))
 	alone := []raftstore.Member{{ID: id, Address: m.Advertise, Voter: true}}
 	if err := raftstore.Recover(ctx, raftstore.Config{Dir: o.StateDir, Logger: o.Log}, r, alone); err != nil {
 		return Recovered{}, fmt.Errorf("recover: %w", err)
@@ -94,6 +95,3 @@ func Recover(ctx context.Context, o RecoverOptions, r Machine) (Recovered, error
 	}
 	return out, nil
 }
-
-// cipherUser is a state machine that can read encrypted entries.
-type cipherUser interface{ UseCipher(state.Cipher) }

@@ -50,10 +50,10 @@ type Lenders interface {
 	State(ctx context.Context, address string, to io.Writer) error
 }
 
-// StateLender implements peer.Lender.
+// StateLender provides this host's state to the members that have no leader.
 type StateLender struct{ BorrowerCluster }
 
-// Newer implements peer.Lender.
+// Newer serves the call Newer.
 func (l StateLender) Newer(ctx context.Context, q StateQuery) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, newerWait)
 	defer cancel()

@@ -1,15 +1,13 @@
 package peer
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"sync/atomic"
+	"net/netip"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state"
@@ -18,74 +16,25 @@ import (
 // Client calls other daemons by address. It is safe for concurrent use. An
 // error is a NotLeaderError, a RemoteError or a transport error. After a
 // transport error, the call may or may not have taken effect.
+//
+// Any call can be made with its Call method. The client's own methods are for the components that
+// accept a small interface, so that their tests need no server.
 type Client struct {
 	http *http.Client
-	// jsonLeader is the address of the leader if it reads only JSON.
-	jsonLeader *atomic.Pointer[string]
-	Archive
-	shelf
+	// link and self are set instead of http by NewLinkedClient.
+	link Link
+	self string
 }
-
-// shelf groups the image-related calls.
-type shelf struct{ c *Client }
 
 // NewClient returns a Client that uses c. Connections that c dials for
 // "http://ADDRESS" must be authenticated as belonging to the cluster.
-func NewClient(c *http.Client) *Client {
-	client := &Client{http: c, jsonLeader: new(atomic.Pointer[string]), Archive: Archive{c}}
-	client.shelf = shelf{client}
-	return client
-}
-
-// Propose calls [Log.Accept] on the host at address.
-func (c *Client) Propose(ctx context.Context, address string, proposal []byte) (exchange.Receipt, error) {
-	return call[exchange.Receipt](ctx, c, address, pathPropose, json.RawMessage(proposal))
-}
-
-// Standing calls [Log.Standing] on the host at address.
-func (c *Client) Standing(ctx context.Context, address string) (exchange.Standing, error) {
-	return call[exchange.Standing](ctx, c, address, pathStanding, none{})
-}
-
-// Enter calls [Members.Enter] on the host at address.
-func (c *Client) Enter(ctx context.Context, address string, e exchange.Entry) error {
-	_, err := call[none](ctx, c, address, pathEnter, e)
-	return err
-}
-
-// Points calls [Telemetry.Points] on the host at address.
-func (c *Client) Points(ctx context.Context, address string, q exchange.PointsQuery) ([]exchange.Point, error) {
-	return call[[]exchange.Point](ctx, c, address, pathPoints, q)
-}
-
-// Tasks calls [Tasks.Progress] on the host at address.
-func (c *Client) Tasks(ctx context.Context, address string) ([]exchange.TaskProgress, error) {
-	return call[[]exchange.TaskProgress](ctx, c, address, pathTasks, none{})
-}
-
-// Fetch calls [Images.Fetch] on the host at address.
-func (s shelf) Fetch(ctx context.Context, address, image string) error {
-	_, err := call[none](ctx, s.c, address, pathFetch, fetchBody{image})
-	return err
-}
-
-// Pulls calls [Images.Pulls] on the host at address.
-func (s shelf) Pulls(ctx context.Context, address string) ([]exchange.ImagePull, error) {
-	return call[[]exchange.ImagePull](ctx, s.c, address, pathPulls, none{})
-}
-
-// Candidates calls [Adoption.Here] on the host at address.
-func (c *Client) Candidates(ctx context.Context, address string, named map[string]string) ([]state.Candidate, error) {
-	return call[[]state.Candidate](ctx, c, address, pathCandidates, candidatesBody{named})
-}
-
-// Purge calls [Cache.Purge] on the host at address.
-func (c *Client) Purge(ctx context.Context, address string, o exchange.PurgeOrder) (int, error) {
-	return call[int](ctx, c, address, pathPurge, o)
-}
+func NewClient(c *http.Client) *Client { return &Client{http: c} }
 
 // Ping checks that the daemon at address responds.
 func (c *Client) Ping(ctx context.Context, address string) error {
+	if c.link != nil {
+		return c.link(ctx, address, func(*Server) error { return nil })
+	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+pathPing, nil)
 	if err != nil {
 		return fmt.Errorf("ping %s: %w", address, err)
@@ -97,58 +46,139 @@ func (c *Client) Ping(ctx context.Context, address string) error {
 	return response.Body.Close()
 }
 
-func (c *Client) post(ctx context.Context, address, path string, body any) (*http.Response, error) {
-	return c.send(ctx, address, path, body, encodingJSON, encodingJSON)
+// Propose makes the call of the same name.
+func (c *Client) Propose(ctx context.Context, address string, proposal []byte) (exchange.Receipt, error) {
+	return Propose.Call(ctx, c, address, proposal)
 }
 
-// send posts a body in one encoding and requests the response in another.
-func (c *Client) send(ctx context.Context, address, path string, body any, e, accept encoding) (*http.Response, error) {
-	data, err := e.marshal(body)
-	if err != nil {
-		return nil, fmt.Errorf("call %s: %w", path, err)
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+path, bytes.NewReader(data))
-	if err != nil {
-		return nil, fmt.Errorf("call %s: %w", path, err)
-	}
-	r.Header.Set("Content-Type", string(e))
-	r.Header.Set("Accept", string(accept))
-	response, err := c.http.Do(r)
-	if err != nil {
-		return nil, fmt.Errorf("call %s: %w", address, err)
-	}
-	return response, nil
+// Standing makes the call of the same name.
+func (c *Client) Standing(ctx context.Context, address string) (exchange.Standing, error) {
+	return Standing.Call(ctx, c, address, None{})
 }
 
-func call[Out any](ctx context.Context, c *Client, address, path string, body any) (out Out, err error) {
-	response, err := c.post(ctx, address, path, body)
-	if err != nil {
-		return out, err
-	}
-	return result[Out](address, response)
+// Enter makes the call of the same name.
+func (c *Client) Enter(ctx context.Context, address string, e exchange.Entry) error {
+	_, err := enter.Call(ctx, c, address, e)
+	return err
 }
 
-// result decodes and closes a response.
-func result[Out any](address string, response *http.Response) (out Out, err error) {
-	defer func() { err = errors.Join(err, response.Body.Close()) }()
-	if response.StatusCode != http.StatusOK {
-		return out, &exchange.RemoteError{Address: address, Message: "returned " + response.Status + "; it may run a different version"}
-	}
-	var body io.Reader = response.Body
-	if response.Header.Get("Content-Encoding") == "gzip" {
-		if body, err = gzip.NewReader(body); err != nil {
-			return out, fmt.Errorf("read the response from %s: %w", address, err)
-		}
-	}
-	var a answer[Out]
-	if err := encodingOf(response.Header.Get("Content-Type")).decode(io.LimitReader(body, 4*maxBody), &a); err != nil {
-		return out, fmt.Errorf("read the response from %s: %w", address, err)
-	}
-	switch {
-	case a.NotLeader:
-		return out, &exchange.NotLeaderError{Address: a.Leader}
-	case a.Error != "":
-		return out, &exchange.RemoteError{Address: address, Message: a.Error}
-	}
-	return a.Value, nil
+// Newer makes the call of the same name.
+func (c *Client) Newer(ctx context.Context, address string, q StateQuery) (bool, error) {
+	return Newer.Call(ctx, c, address, q)
+}
+
+// State makes the call of the same name.
+func (c *Client) State(ctx context.Context, address string, to io.Writer) error {
+	return State.Call(ctx, c, address, None{}, to, io.Discard)
+}
+
+// Checksums makes the call of the same name.
+func (c *Client) Checksums(ctx context.Context, address string, q ChecksumQuery) (state.Checksums, error) {
+	return Checksums.Call(ctx, c, address, q)
+}
+
+// Round makes the call of the same name.
+func (c *Client) Round(ctx context.Context, address string) (exchange.Round, error) {
+	return round.Call(ctx, c, address, None{})
+}
+
+// Recall makes the call of the same name.
+func (c *Client) Recall(ctx context.Context, address string, span time.Duration) (exchange.Memory, error) {
+	return Recall.Call(ctx, c, address, RecallQuery{span})
+}
+
+// Frames makes the call of the same name.
+func (c *Client) Frames(ctx context.Context, address string, newest map[string]time.Time) (exchange.Memory, error) {
+	return Frames.Call(ctx, c, address, FramesQuery{newest})
+}
+
+// Points makes the call of the same name.
+func (c *Client) Points(ctx context.Context, address string, q exchange.PointsQuery) ([]exchange.Point, error) {
+	return Points.Call(ctx, c, address, q)
+}
+
+// Recorded makes the call of the same name.
+func (c *Client) Recorded(ctx context.Context, address string, q exchange.RecordedQuery) (exchange.Recorded, error) {
+	return Recorded.Call(ctx, c, address, q)
+}
+
+// Decided makes the call of the same name.
+func (c *Client) Decided(ctx context.Context, address string, q exchange.DecidedQuery) (*exchange.Decided, error) {
+	return Decided.Call(ctx, c, address, q)
+}
+
+// Replay makes the call of the same name.
+func (c *Client) Replay(ctx context.Context, address string, q exchange.DecidedQuery) (exchange.Replayed, error) {
+	return Replay.Call(ctx, c, address, q)
+}
+
+// Fetch makes the call of the same name.
+func (c *Client) Fetch(ctx context.Context, address, image string) error {
+	_, err := Fetch.Call(ctx, c, address, ImageQuery{image})
+	return err
+}
+
+// Pulls makes the call of the same name.
+func (c *Client) Pulls(ctx context.Context, address string) ([]exchange.ImagePull, error) {
+	return Pulls.Call(ctx, c, address, None{})
+}
+
+// Image makes the call of the same name.
+func (c *Client) Image(ctx context.Context, address, image string, to io.Writer) error {
+	return Image.Call(ctx, c, address, ImageQuery{image}, to, io.Discard)
+}
+
+// Candidates makes the call of the same name.
+func (c *Client) Candidates(ctx context.Context, address string, named map[string]string) ([]state.Candidate, error) {
+	return Candidates.Call(ctx, c, address, CandidatesQuery{named})
+}
+
+// Logs makes the call of the same name.
+func (c *Client) Logs(ctx context.Context, address string, q exchange.LogQuery, stdout, stderr io.Writer) error {
+	return Logs.Call(ctx, c, address, q, stdout, stderr)
+}
+
+// Tasks makes the call of the same name.
+func (c *Client) Tasks(ctx context.Context, address string) ([]exchange.TaskProgress, error) {
+	return Tasks.Call(ctx, c, address, None{})
+}
+
+// Data makes the call of the same name.
+func (c *Client) Data(ctx context.Context, address string, o exchange.DataOrder, to io.Writer) error {
+	return Data.Call(ctx, c, address, o, to, io.Discard)
+}
+
+// RehearseMigrations makes the call Migrations.
+func (c *Client) RehearseMigrations(ctx context.Context, address string, order json.RawMessage, to io.Writer) error {
+	return Migrations.Call(ctx, c, address, order, to, io.Discard)
+}
+
+// Key makes the call of the same name.
+func (c *Client) Key(ctx context.Context, address, id string) ([]byte, error) {
+	return Key.Call(ctx, c, address, KeyQuery{id})
+}
+
+// Rehearse makes the call of the same name.
+func (c *Client) Rehearse(ctx context.Context, address string, names []string) (exchange.Rehearsal, error) {
+	return Rehearse.Call(ctx, c, address, RehearseOrder{names})
+}
+
+// Purge makes the call of the same name.
+func (c *Client) Purge(ctx context.Context, address string, o exchange.PurgeOrder) (int, error) {
+	return Purge.Call(ctx, c, address, o)
+}
+
+// Gauge makes the call of the same name.
+func (c *Client) Gauge(ctx context.Context, address string, q GaugeQuery) (GaugeReading, error) {
+	return Gauge.Call(ctx, c, address, q)
+}
+
+// Owners makes the call of the same name.
+func (c *Client) Owners(ctx context.Context, address string, conns [][2]netip.AddrPort) ([]string, error) {
+	return Owners.Call(ctx, c, address, conns)
+}
+
+// LongRequests makes the call of the same name.
+func (c *Client) LongRequests(ctx context.Context, address string) (map[string]int, error) {
+	return LongRequests.Call(ctx, c, address, None{})
 }

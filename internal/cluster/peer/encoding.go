@@ -8,10 +8,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// encoding is the media type of a body. Every version reads JSON. Measurements
-// are sent as CBOR if the other host supports it, because decoding their JSON
-// would take most of the leader's time. Both identify fields by their JSON
-// names and ignore unknown fields.
+// encoding is the media type of a body. Both encodings identify fields by their JSON names, and ignore unknown fields.
 type encoding string
 
 const (

@@ -3,6 +3,7 @@ package peer_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -69,14 +70,6 @@ func (n *node) Save(_ context.Context, image string, to io.Writer) error {
 	return err
 }
 
-func (n *node) Key(_ context.Context, id string) ([]byte, error) {
-	return []byte("key " + id), n.err
-}
-
-func (n *node) Rehearse(_ context.Context, names []string) (exchange.Rehearsal, error) {
-	return exchange.Rehearsal{names[0]: "", names[1]: "no such name"}, n.err
-}
-
 func (n *node) Logs(_ context.Context, q exchange.LogQuery, stdout, stderr io.Writer) error {
 	_, err := io.WriteString(stdout, strings.Repeat("o", q.Tail))
 	_, err2 := io.WriteString(stderr, "e")
@@ -102,16 +95,39 @@ func (n *node) Preflight(_ context.Context, q preflight.Query) (preflight.Findin
 	return preflight.Findings{Filled: q.Storage}, nil
 }
 
-func (n *node) Fingerprints(names []string) map[string]state.Fingerprint {
-	return map[string]state.Fingerprint{names[0]: state.FingerprintEmpty}
+func (n *node) Fingerprints(_ context.Context, names []string) (map[string]state.Fingerprint, error) {
+	return map[string]state.Fingerprint{names[0]: state.FingerprintEmpty}, nil
 }
 
-func services(n *node) peer.Services {
-	return peer.Services{Log: n, Members: n, Telemetry: n, Leader: n, Tasks: n, Images: n, Adoption: n, Certs: n, Logs: n, Project: n}
+func (n *node) server() *peer.Server {
+	s := peer.NewServer(slog.New(slog.DiscardHandler))
+	peer.Propose.Serve(s, func(ctx context.Context, proposal json.RawMessage) (exchange.Receipt, error) {
+		return n.Accept(ctx, proposal)
+	})
+	peer.Standing.Serve(s, func(ctx context.Context, _ peer.None) (exchange.Standing, error) { return n.Standing(ctx) })
+	peer.Recall.Serve(s, func(ctx context.Context, q peer.RecallQuery) (exchange.Memory, error) { return n.Recall(ctx, q.Span) })
+	peer.Points.Serve(s, n.Points)
+	peer.Tasks.Serve(s, func(context.Context, peer.None) ([]exchange.TaskProgress, error) { return n.Progress(), nil })
+	peer.Fetch.Serve(s, func(ctx context.Context, q peer.ImageQuery) (peer.None, error) {
+		return peer.None{}, n.Fetch(ctx, q.Image)
+	})
+	peer.Pulls.Serve(s, func(context.Context, peer.None) ([]exchange.ImagePull, error) { return n.Pulls(), nil })
+	peer.Image.Serve(s, func(ctx context.Context, q peer.ImageQuery, to, _ io.Writer) error { return n.Save(ctx, q.Image, to) })
+	peer.Candidates.Serve(s, n.Here)
+	peer.Fingerprints.Serve(s, n.Fingerprints)
+	peer.Preflight.Serve(s, n.Preflight)
+	peer.Logs.Serve(s, n.Logs)
+	s.ServeEntries(n.Enter)
+	s.ServeReports(n.Report)
+	s.ServeRounds(n.Round)
+	s.ServeSessions(n.Session)
+	return s
 }
+
+func fromMe(*http.Request) string { return "me" }
 
 func serve(t *testing.T, n *node) (c *peer.Client, address string) {
-	s := httptest.NewServer(peer.Handler(services(n), func(*http.Request) string { return "me" }, slog.New(slog.DiscardHandler)))
+	s := httptest.NewServer(n.server().Handler(fromMe))
 	t.Cleanup(s.Close)
 	return peer.NewClient(s.Client()), s.Listener.Addr().String()
 }
@@ -119,7 +135,17 @@ func serve(t *testing.T, n *node) (c *peer.Client, address string) {
 func TestPeerCallsRoundTrip(t *testing.T) {
 	n := &node{}
 	c, at := serve(t, n)
+	t.Run("HTTP", func(t *testing.T) { roundTrip(t, n, c, at) })
+	linked := &node{}
+	link := func(_ context.Context, _ string, serve func(*peer.Server) error) error { return serve(linked.server()) }
+	t.Run("link", func(t *testing.T) { roundTrip(t, linked, peer.NewLinkedClient("me", link), "a") })
+}
+
+func roundTrip(t *testing.T, n *node, c *peer.Client, at string) {
 	ctx := t.Context()
+	if _, err := c.Key(ctx, at, "k"); err == nil {
+		t.Error("a call that the host does not serve succeeds")
+	}
 	now := time.Now().UTC().Truncate(time.Second)
 
 	receipt, err := c.Propose(ctx, at, []byte(`{"a":1}`))
@@ -135,10 +161,10 @@ func TestPeerCallsRoundTrip(t *testing.T) {
 	check(t, "enter", c.Enter(ctx, at, exchange.Entry{Server: "me", Address: "x"}), exchange.Entry{Server: "me", Address: "x"}, n.entered)
 	points, err := c.Points(ctx, at, exchange.PointsQuery{From: now})
 	check(t, "points", err, []exchange.Point{{At: now, CPU: .5}}, points)
-	prints, err := c.Fingerprints(ctx, at, []string{"conf.d"})
+	prints, err := peer.Fingerprints.Call(ctx, c, at, []string{"conf.d"})
 	check(t, "fingerprints", err, map[string]state.Fingerprint{"conf.d": state.FingerprintEmpty}, prints)
 	storage := []state.Mount{{Type: "volume", Source: "shop_db"}}
-	found, err := c.Preflight(ctx, at, preflight.Query{Storage: storage})
+	found, err := peer.Preflight.Call(ctx, c, at, preflight.Query{Storage: storage})
 	check(t, "preflight", err, preflight.Findings{Filled: storage}, found)
 	check(t, "ping", c.Ping(ctx, at), 0, 0)
 }
@@ -215,8 +241,8 @@ func TestTruncatedLogIsAnError(t *testing.T) {
 	}
 }
 
-func (n *node) Here(_ context.Context, named map[string]string) ([]state.Candidate, error) {
-	return []state.Candidate{{Adoptee: state.Adoptee{Name: "shop_web_1", Service: named["shop_web_1"]}}}, n.err
+func (n *node) Here(_ context.Context, q peer.CandidatesQuery) ([]state.Candidate, error) {
+	return []state.Candidate{{Adoptee: state.Adoptee{Name: "shop_web_1", Service: q.Named["shop_web_1"]}}}, n.err
 }
 
 func TestAdoptionCandidatesFromPeer(t *testing.T) {

@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/cluster/session"
 )
 
-// serveSession serves a bidirectional streaming call.
-func serveSession(instances Logs, log *slog.Logger) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+// ServeSessions makes s run commands and copy files in instances with run. This call streams in both directions.
+func (s *Server) ServeSessions(run func(context.Context, session.Order, <-chan session.Frame, *session.Writer) (int, error)) {
+	s.mux.HandleFunc("POST "+pathSession, func(w http.ResponseWriter, r *http.Request) {
 		q := session.NewRequest(w, r)
 		defer q.Close()
 		if err := q.Accept(); err != nil {
@@ -21,15 +20,15 @@ func serveSession(instances Logs, log *slog.Logger) http.HandlerFunc {
 			return
 		}
 		err := q.Run(r.Context(), func(ctx context.Context, in <-chan session.Frame, out *session.Writer) (int, error) {
-			return instances.Session(ctx, q.Order, in, out)
+			return run(ctx, q.Order, in, out)
 		})
 		if err != nil {
-			log.DebugContext(r.Context(), "session client disconnected", "err", err)
+			s.log.DebugContext(r.Context(), "session client disconnected", "err", err)
 		}
-	}
+	})
 }
 
-// Session calls [Logs.Session] on the host at address.
+// Session runs a session on the host at address.
 func (c *Client) Session(ctx context.Context, address string, o session.Order, in <-chan session.Frame, out *session.Writer) (code int, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+pathSession, nil)
 	if err != nil {

@@ -2,17 +2,17 @@ package peer_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
@@ -79,51 +79,27 @@ type measured struct {
 }
 
 func (m *measured) Round(context.Context) (exchange.Round, error) { m.rounds++; return m.round, m.err }
-func (m *measured) Recall(context.Context, time.Duration) (exchange.Memory, error) {
-	return filled[exchange.Memory](), nil
-}
-func (m *measured) After(ctx context.Context, _ map[string]time.Time) (exchange.Memory, error) {
-	return m.Recall(ctx, 0)
-}
 
-// current returns this version's handler.
-func (m *measured) current() http.Handler {
-	return peer.Handler(peer.Services{Leader: m, Telemetry: m, Frames: m}, nil, slog.New(slog.DiscardHandler))
-}
-
-// old returns a handler that behaves like the versions that read only JSON.
-func (m *measured) old() http.Handler {
-	mux := http.NewServeMux()
-	handle := func(name string, call func(*http.Request) (any, error)) {
-		mux.HandleFunc("POST /rpc/v1/"+name, func(w http.ResponseWriter, r *http.Request) {
-			value, err := call(r)
-			a := map[string]any{"value": value}
-			if err != nil {
-				a["error"] = err.Error()
-			}
-			w.Header().Set("Content-Type", "application/json")
-			if err := json.NewEncoder(w).Encode(a); err != nil {
-				panic(err)
-			}
-		})
-	}
-	handle("report", func(r *http.Request) (any, error) {
-		m.report = exchange.Report{}
-		return nil, json.NewDecoder(r.Body).Decode(&m.report)
+func (m *measured) handler() http.Handler {
+	s := peer.NewServer(slog.New(slog.DiscardHandler))
+	s.ServeReports(m.Report)
+	s.ServeRounds(m.Round)
+	peer.Recall.Serve(s, func(context.Context, peer.RecallQuery) (exchange.Memory, error) {
+		return filled[exchange.Memory](), nil
 	})
-	handle("round", func(r *http.Request) (any, error) { return m.Round(r.Context()) })
-	handle("recall", func(r *http.Request) (any, error) { return m.Recall(r.Context(), 0) })
-	return mux
+	peer.Frames.Serve(s, func(_ context.Context, q peer.FramesQuery) (exchange.Memory, error) {
+		if !cmp.Equal(q, filled[peer.FramesQuery]()) {
+			return exchange.Memory{}, fmt.Errorf("the query has changed to %v", q)
+		}
+		return filled[exchange.Memory](), nil
+	})
+	return s.Handler(fromMe)
 }
 
-// link passes requests to a handler and records their encodings.
-type link struct {
-	to   http.Handler
-	sent []string
-}
+// link passes requests to a handler.
+type link struct{ to http.Handler }
 
 func (l *link) RoundTrip(r *http.Request) (*http.Response, error) {
-	l.sent = append(l.sent, strings.TrimPrefix(r.Header.Get("Content-Type"), "application/"))
 	w := httptest.NewRecorder()
 	l.to.ServeHTTP(w, r)
 	return w.Result(), nil
@@ -142,73 +118,24 @@ func largeRound() exchange.Round {
 
 func TestMeasurementsArriveUnchanged(t *testing.T) {
 	m := &measured{round: largeRound()}
-	for version, handler := range map[string]http.Handler{"current": m.current(), "old": m.old()} {
-		c := (&link{to: handler}).client()
-		// Unknown traffic differs from no traffic.
-		for _, r := range []exchange.Report{filled[exchange.Report](), {}, {Traffic: map[string]accesslog.Counts{}, InFlight: map[string]int{}}} {
-			err := c.Report(t.Context(), "a", r)
-			check(t, version+" report", err, r, m.report)
-		}
-		round, err := c.Round(t.Context(), "a")
-		check(t, version+" round", err, m.round, round)
-		memory, err := c.Recall(t.Context(), "a", time.Second)
-		check(t, version+" recall", err, filled[exchange.Memory](), memory)
-		if memory, err = c.Frames(t.Context(), "a", nil); version == "current" {
-			check(t, "frames", err, filled[exchange.Memory](), memory)
-		} else if _, ok := errors.AsType[*exchange.RemoteError](err); !ok {
-			t.Errorf("frames of an old leader: %v", err)
-		}
+	c := (&link{to: m.handler()}).client()
+	// Unknown traffic differs from no traffic.
+	for _, r := range []exchange.Report{filled[exchange.Report](), {}, {Traffic: map[string]accesslog.Counts{}, InFlight: map[string]int{}}} {
+		err := c.Report(t.Context(), "a", r)
+		check(t, "report", err, r, m.report)
 	}
-}
-
-func TestReportsFollowTheLeadersVersion(t *testing.T) {
-	m, l := &measured{}, &link{}
-	c := l.client()
-	for n, step := range []struct {
-		leader http.Handler
-		want   string
-	}{{m.current(), "cbor"}, {m.old(), "cbor json"}, {m.old(), "json"}, {m.current(), "json"}, {m.current(), "cbor"}} {
-		l.to, l.sent, m.report = step.leader, nil, exchange.Report{}
-		err := c.Report(t.Context(), "a", filled[exchange.Report]())
-		check(t, fmt.Sprint("report ", n), err, filled[exchange.Report](), m.report)
-		check(t, fmt.Sprint("encodings ", n), nil, step.want, strings.Join(l.sent, " "))
-	}
-}
-
-// oldCall calls a handler as the versions do that read only JSON.
-func oldCall[Out any](h http.Handler, name string, body any) (Out, error) {
-	var a struct {
-		Value Out
-		Error string
-	}
-	data, err := json.Marshal(body)
-	r, w := httptest.NewRequest(http.MethodPost, "/rpc/v1/"+name, strings.NewReader(string(data))), httptest.NewRecorder()
-	r.Header.Set("Content-Type", "application/json")
-	h.ServeHTTP(w, r)
-	if err = errors.Join(err, json.NewDecoder(w.Body).Decode(&a)); a.Error != "" {
-		err = errors.New(a.Error)
-	}
-	return a.Value, err
-}
-
-func TestOldHostsCanCallThisVersion(t *testing.T) {
-	m := &measured{round: largeRound()}
-	h := m.current()
-	if _, err := (&link{to: h}).client().Round(t.Context(), "a"); err != nil {
-		t.Fatal(err)
-	}
-	_, err := oldCall[struct{}](h, "report", filled[exchange.Report]())
-	check(t, "report", err, filled[exchange.Report](), m.report)
-	round, err := oldCall[exchange.Round](h, "round", struct{}{})
+	round, err := c.Round(t.Context(), "a")
 	check(t, "round", err, m.round, round)
-	memory, err := oldCall[exchange.Memory](h, "recall", map[string]int{"span": 1})
+	memory, err := c.Recall(t.Context(), "a", time.Second)
 	check(t, "recall", err, filled[exchange.Memory](), memory)
+	memory, err = c.Frames(t.Context(), "a", filled[peer.FramesQuery]().Newest)
+	check(t, "frames", err, filled[exchange.Memory](), memory)
 }
 
 func TestFollowersShareOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &measured{node: node{err: &exchange.NotLeaderError{Address: "b"}}}
-		c := (&link{to: m.current()}).client()
+		c := (&link{to: m.handler()}).client()
 		if _, err := c.Round(t.Context(), "a"); !errors.Is(err, exchange.ErrNotLeader) {
 			t.Fatalf("got %v", err)
 		}

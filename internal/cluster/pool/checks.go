@@ -151,7 +151,7 @@ func (h Checker) on(ctx context.Context, target peer.CheckHost, step peer.CheckS
 	return h.Call(ctx, target.Peer, step)
 }
 
-// Step implements peer.Checks.
+// Step serves the call peer.Check.
 func (h Checker) Step(ctx context.Context, step peer.CheckStep) error {
 	timeout := stepTimeout
 	if step.Kind == stepImage {

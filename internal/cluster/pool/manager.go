@@ -19,9 +19,8 @@ type Log interface {
 
 // Cluster is this host's view of the cluster.
 type Cluster interface {
+	follow.Timed
 	Log
-	Current() (state.Cluster, <-chan struct{})
-	Now() time.Time
 }
 
 // Manager makes the provider's machines match the state.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -26,9 +27,8 @@ const (
 
 // BootCluster provides this host's view of the cluster.
 type BootCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Timed
 }
 
 // BootServer serves the machines that have not joined yet. The listener for joining hosts limits

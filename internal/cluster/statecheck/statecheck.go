@@ -69,7 +69,7 @@ type Checker struct {
 // New returns a Checker.
 func New(o Options) *Checker { return &Checker{Options: o} }
 
-// Checksums implements peer.Checksummer.
+// Checksums serves the call peer.Checksums.
 func (k *Checker) Checksums(_ context.Context, q peer.ChecksumQuery) (state.Checksums, error) {
 	c, _ := k.Cluster.Current()
 	if c.Index != q.Index || k.Self.Version != q.Version {

@@ -12,16 +12,10 @@ import (
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/base/diskspace"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/state"
 )
-
-// WatcherCluster is the replicated state.
-type WatcherCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-}
 
 // WatcherEngine is this host's Docker.
 type WatcherEngine interface {
@@ -39,7 +33,7 @@ type History interface {
 // Watcher follows the disks of one host.
 type Watcher struct {
 	Host    string
-	Cluster WatcherCluster
+	Cluster follow.Timed
 	Engine  WatcherEngine
 	History History
 	// Machine returns the latest sample of the host.

@@ -24,16 +24,10 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Cluster provides this host's copy of the replicated state, and commits events.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, commands ...state.Command) error
-}
-
 // Options configures a Guard. All fields are required.
 type Options struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Writable
 	// Open connects to a server until ctx is canceled.
 	Open func(ctx context.Context, i state.Instance, s state.Service) (Server, error)
 	// Clients is network.OwnerFinder.Clients.

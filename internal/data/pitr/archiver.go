@@ -22,13 +22,11 @@ import (
 
 // Cluster provides this host's view of the cluster.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Lagging
+	follow.Timed
 	// Settled reports whether the state is at least as recent as the daemon's start.
 	Settled() bool
-	// Connected reports whether the state can be trusted to be current.
-	Connected() bool
 }
 
 // Options configures an Archiver.

@@ -11,15 +11,15 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
 // ReplayCluster provides the state to a Replay.
 type ReplayCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Timed
 }
 
 // Replay restores a point of a continuous backup, for a restore, a restore test or a

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/data/failover"
 	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/data/tunnel"
@@ -20,8 +21,7 @@ import (
 
 // Cluster provides this host's view of the cluster.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
 	// Settled reports whether the state is at least as recent as the daemon's start.
 	Settled() bool
 }

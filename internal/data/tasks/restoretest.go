@@ -167,19 +167,10 @@ func (h *hostTools) scratchServes(ctx context.Context, db interface{ Ready(conte
 	return db.Ready(ctx)
 }
 
-// scratchLogger is implemented by Containers that can read a scratch container's log.
-type scratchLogger interface {
-	ScratchLog(ctx context.Context, id string) (string, error)
-}
-
 // scratchLog returns the end of a scratch container's log as a clause for an error
 // message, or "" if there is none.
 func (h *hostTools) scratchLog(ctx context.Context, id string) string {
-	logger, ok := h.Containers.(scratchLogger)
-	if !ok {
-		return ""
-	}
-	log, err := logger.ScratchLog(ctx, id)
+	log, err := h.Containers.ScratchLog(ctx, id)
 	switch {
 	case err != nil:
 		return " (its log is unavailable: " + errorSummary(err) + ")"

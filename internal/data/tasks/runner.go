@@ -20,15 +20,14 @@ import (
 	"github.com/supervisord/supervisord/internal/base/diskspace"
 	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Cluster provides this host's view of the cluster.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Timed
 	// Settled reports whether the state is at least as recent as the daemon's
 	// start.
 	Settled() bool
@@ -44,6 +43,8 @@ type Containers interface {
 	RemoveScratch(ctx context.Context, id string) error
 	// Scratches returns a map from scratch container ID to task ID.
 	Scratches(ctx context.Context) (map[string]string, error)
+	// ScratchLog returns the end of a scratch container's log.
+	ScratchLog(ctx context.Context, id string) (string, error)
 }
 
 // ErrNotRunning means that the container has exited.

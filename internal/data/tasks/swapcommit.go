@@ -6,23 +6,18 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
 // This file obtains the cluster's consent before a restore replaces live data.
-
-// SwapCluster provides a host's view of the cluster.
-type SwapCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
-}
 
 // retryDelay is the pause before repeating a report whose outcome is unknown.
 const retryDelay = 2 * time.Second
 
 // AwaitSwapCommit reports that a task's copy is loaded, and waits until its swap is committed. It waits through
 // a partition. If some hosts cannot record the commit, it returns immediately.
-func AwaitSwapCommit(ctx context.Context, cluster SwapCluster, t state.Task) error {
+func AwaitSwapCommit(ctx context.Context, cluster follow.Writable, t state.Task) error {
 	for {
 		c, changed := cluster.Current()
 		now, _ := c.Tasks.Get(t.Service)

@@ -66,17 +66,10 @@ type Local struct {
 	PID                     int
 }
 
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Connected reports whether this copy can be trusted to be current.
-	Connected() bool
-}
-
 // Options configures Tunnels.
 type Options struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Lagging
 	Engine  helpers.Engine
 	// Root is the directory for sockets and configuration files.
 	Root string

@@ -33,10 +33,8 @@ const (
 
 // MarkerCluster provides this host's view of the cluster.
 type MarkerCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
-	// Connected reports whether the state is current.
-	Connected() bool
+	follow.Writable
+	follow.Lagging
 }
 
 // Marker maintains the mark of one host.

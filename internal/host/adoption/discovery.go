@@ -33,10 +33,8 @@ var ErrNoContainer = errors.New("no such container")
 
 // Cluster is the cluster as this host sees it.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
-	// Connected reports whether the state can be trusted.
-	Connected() bool
+	follow.Writable
+	follow.Lagging
 }
 
 // Discovery reports the containers that docker compose runs on this host for

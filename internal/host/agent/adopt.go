@@ -1,6 +1,9 @@
 package agent
 
-import "github.com/supervisord/supervisord/internal/state"
+import (
+	"github.com/supervisord/supervisord/internal/cluster/follow"
+	"github.com/supervisord/supervisord/internal/state"
+)
 
 // Adopted is the state's record of an adopted container, which has none of our
 // labels.
@@ -13,7 +16,7 @@ type Adopted struct {
 
 // AdoptedOn returns a function that lists the containers currently adopted on a
 // host, by ID.
-func AdoptedOn(r Replica, host string) func() map[string]Adopted {
+func AdoptedOn(r follow.Cluster, host string) func() map[string]Adopted {
 	return func() map[string]Adopted {
 		c, _ := r.Current()
 		return adoptedOn(c, host)

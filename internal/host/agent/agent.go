@@ -12,15 +12,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 )
-
-// Replica is this host's copy of the replicated state.
-type Replica interface {
-	// Current returns the state and a channel that is closed when it changes.
-	Current() (state.Cluster, <-chan struct{})
-}
 
 // Reporter commits the agent's observations.
 type Reporter interface {
@@ -67,7 +62,7 @@ type Options struct {
 	Address string
 	Engine  Engine
 	Balance LoadBalancer
-	Replica Replica
+	Replica follow.Cluster
 	Report  Reporter
 	Prober  Prober
 	// Connections counts the open connections to a published address, to detect
@@ -80,6 +75,11 @@ type Options struct {
 	// Leave blocks until other containers no longer use an instance through its service's
 	// name, or until end. It may be nil.
 	Leave func(ctx context.Context, instance string, end time.Time) error
+	// Borrower provides the state for nginx's routes while the host has no leader. It may be nil.
+	Borrower Borrower
+	// Redirect runs a service's health check, and describes the response if it is a redirect that
+	// passes only by default. Otherwise it returns "". It may be nil.
+	Redirect func(ctx context.Context, s state.Service, c Container) string
 	// Work reads what the stop of an instance interrupts. It may be nil.
 	Work WorkReader
 	// HasFiles reports whether a directory of a container has any files. If it is nil,

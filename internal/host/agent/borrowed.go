@@ -7,7 +7,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
-// Borrower is an optional extension of Replica, for a host that gets another member's state while it has no leader.
+// Borrower is the state of a host that gets another member's state while it has no leader.
 type Borrower interface {
 	// Newest is like Replica.Current, but returns a borrowed state while that is newer.
 	Newest() (c state.Cluster, changed <-chan struct{}, borrowed bool)
@@ -19,21 +19,20 @@ type Borrower interface {
 
 // routingState returns the state that nginx follows. No container may be started or stopped on a borrowed state.
 func (a *Agent) routingState() (c state.Cluster, changed <-chan struct{}, borrowed bool) {
-	if b, ok := a.Replica.(Borrower); ok {
-		return b.Newest()
+	if a.Borrower != nil {
+		return a.Borrower.Newest()
 	}
 	c, changed = a.Replica.Current()
 	return c, changed, false
 }
 
 func (a *Agent) hasBorrowed() bool {
-	b, ok := a.Replica.(Borrower)
-	return ok && b.HasBorrowed()
+	return a.Borrower != nil && a.Borrower.HasBorrowed()
 }
 
 func (a *Agent) leaderAddress() string {
-	if b, ok := a.Replica.(Borrower); ok {
-		return b.LeaderAddress()
+	if a.Borrower != nil {
+		return a.Borrower.LeaderAddress()
 	}
 	return ""
 }

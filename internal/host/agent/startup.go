@@ -37,20 +37,12 @@ func (a *Agent) outlastsTimeout(s state.Service, i state.Instance) bool {
 	}
 }
 
-// RedirectFinder is an optional extension of Prober.
-type RedirectFinder interface {
-	// Redirect runs a service's health check and describes the response if it is a
-	// redirect that passes only by default. Otherwise it returns "".
-	Redirect(ctx context.Context, s state.Service, c Container) string
-}
-
 // reportRedirect warns, once per revision, of a health check that only gets a redirect.
 func (a *Agent) reportRedirect(ctx context.Context, s state.Service, c Container) {
-	finder, ok := a.Prober.(RedirectFinder)
-	if !ok {
+	if a.Redirect == nil {
 		return
 	}
-	response := finder.Redirect(ctx, s, c)
+	response := a.Redirect(ctx, s, c)
 	if response == "" {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -50,17 +51,10 @@ type UpdaterEngine interface {
 	Outdated(ctx context.Context) ([]Outdated, error)
 }
 
-// UpdaterCluster provides this host's copy of the replicated state.
-type UpdaterCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Connected reports whether this copy can be trusted to be current.
-	Connected() bool
-}
-
 // UpdaterOptions configures Helpers. All fields are required.
 type UpdaterOptions struct {
 	Host    string
-	Cluster UpdaterCluster
+	Cluster follow.Lagging
 	Engine  UpdaterEngine
 	// Replace makes a container's owner replace it. The owner leaves the container running if it is in use.
 	Replace func(context.Context, Outdated) error

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -33,7 +34,7 @@ type Peers interface {
 // Fetcher fetches images that are missing on this host.
 type Fetcher struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Cluster
 	Engine  Engine
 	// Peers is nil in a single-host cluster.
 	Peers Peers

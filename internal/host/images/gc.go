@@ -11,19 +11,13 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Cluster provides this host's copy of the replicated state. If it also has a method
-// Connected() bool, the GC removes nothing while that method reports false.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
-
 // ErrUsed means that a container still uses the image.
 var ErrUsed = errors.New("the image is in use")
 
 // GC removes from this host the images used only by releases that are no longer
 // retained.
 type GC struct {
-	cluster Cluster
+	cluster follow.Lagging
 	// remove returns ErrUsed if a container uses the image. A missing image is
 	// not an error.
 	remove func(ctx context.Context, image string) error
@@ -33,7 +27,7 @@ type GC struct {
 }
 
 // NewGC returns a GC. Call Run to start it.
-func NewGC(c Cluster, remove func(ctx context.Context, image string) error, log *slog.Logger) *GC {
+func NewGC(c follow.Lagging, remove func(ctx context.Context, image string) error, log *slog.Logger) *GC {
 	return &GC{cluster: c, remove: remove, log: log, done: map[string]bool{}}
 }
 

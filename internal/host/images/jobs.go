@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -17,7 +18,7 @@ const jobsEvery = 30 * time.Second
 // them from docker system prune, and their loss would otherwise show only when a run is due.
 type JobImages struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Cluster
 	Has     func(ctx context.Context, image string) (bool, error)
 	// Fetch gets an image from another host or from its registry.
 	Fetch func(ctx context.Context, image string) error

@@ -55,3 +55,5 @@ func TestPrunedJobImagesAreFetchedOrReported(t *testing.T) {
 		}
 	})
 }
+
+func (fixedCluster) Connected() bool { return true }

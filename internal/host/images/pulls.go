@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 )
 
 // shownFor is how long a finished pull is still reported, so that polling
@@ -91,7 +92,7 @@ func (p *Tracker) Pulls() []exchange.ImagePull {
 // Overview collects the pulls of all hosts.
 type Overview struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Cluster
 	Here    *Tracker
 	// Peers is nil in a single-host cluster.
 	Peers Peers

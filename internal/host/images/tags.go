@@ -50,7 +50,7 @@ type TagMover struct {
 	mu   sync.Mutex
 	read sync.Once
 	// cluster is nil until NewStep is called.
-	cluster follow.Cluster
+	cluster follow.Lagging
 	// pending lists the fetched images whose tag has not moved, oldest first. An entry is IMAGE=ID, with
 	// the ID that the tag had at the time of the fetch.
 	pending []string
@@ -74,7 +74,7 @@ func (m *TagMover) After(fetch func(context.Context, string) error) func(context
 }
 
 // NewStep returns the step that moves tags as revisions become active.
-func (m *TagMover) NewStep(cluster follow.Cluster) follow.Step {
+func (m *TagMover) NewStep(cluster follow.Lagging) follow.Step {
 	m.mu.Lock()
 	m.cluster = cluster
 	m.mu.Unlock()

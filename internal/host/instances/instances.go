@@ -10,14 +10,10 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/session"
 	"github.com/supervisord/supervisord/internal/state"
 )
-
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
 
 // Peers calls other hosts by address.
 type Peers interface {
@@ -28,7 +24,7 @@ type Peers interface {
 
 // Local provides access to this host's instances.
 type Local struct {
-	Cluster Cluster
+	Cluster follow.Cluster
 	// Use returns the recorded usage of an instance.
 	Use func(ctx context.Context, q exchange.PointsQuery) ([]exchange.Point, error)
 	// Tail writes the log of a container.

@@ -22,13 +22,6 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Connected reports whether this copy can be trusted to be current.
-	Connected() bool
-}
-
 // Engine manages the load balancer containers.
 type Engine interface {
 	// List returns this daemon's load balancers, running or not.
@@ -98,7 +91,7 @@ type Proxy struct {
 // Options configures Names. All fields are required.
 type Options struct {
 	Host       string
-	Cluster    Cluster
+	Cluster    follow.Lagging
 	Engine     Engine
 	Connectors Connectors
 	Relays     Relays

@@ -14,17 +14,11 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/helper/relay"
 	"github.com/supervisord/supervisord/internal/state"
 )
-
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Connected reports whether this copy can be trusted to be current.
-	Connected() bool
-}
 
 // Engine manages the relay containers, and no others.
 type Engine interface {
@@ -100,7 +94,7 @@ type Local struct {
 // Options configures a Network. All fields except Balanced and Tunneled are required.
 type Options struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Lagging
 	Engine  Engine
 	Control Control
 	// Prepare creates the networks of a spec.

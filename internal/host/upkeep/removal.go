@@ -19,10 +19,8 @@ import (
 
 // RemoverCluster is the replicated state.
 type RemoverCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
-	// Connected reports whether the state is current.
-	Connected() bool
+	follow.Writable
+	follow.Lagging
 }
 
 // RemovalStep deletes one kind of a project's leftovers. It must be repeatable, and delete data only

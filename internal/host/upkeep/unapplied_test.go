@@ -29,6 +29,8 @@ func (h *unappliedHost) Current() (state.Cluster, <-chan struct{}) {
 	return state.Cluster{Spec: state.Spec{Revision: h.revision}}, h.changed
 }
 
+func (*unappliedHost) Connected() bool { return true }
+
 func (h *unappliedHost) Propose(_ context.Context, cmds ...state.Command) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

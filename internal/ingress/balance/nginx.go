@@ -16,15 +16,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
-
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
 
 // Options locates this host's nginx.
 type Options struct {
@@ -38,7 +34,7 @@ type Options struct {
 	// AlwaysReload reloads nginx on every instance change, even if its Lua
 	// module makes that unnecessary.
 	AlwaysReload bool
-	Cluster      Cluster
+	Cluster      follow.Cluster
 	// Container returns the nginx in the named container.
 	Container func(name string) nginx.Container
 	// Complete adds the settings that an older revision has only in its compose file. It may be nil.

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/observe/sample"
 	"github.com/supervisord/supervisord/internal/state"
@@ -32,11 +33,6 @@ const (
 	mostMeasured = 3
 )
 
-// GaugeCluster provides this host's copy of the replicated state.
-type GaugeCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
-
 // GaugePeers calls other hosts by address.
 type GaugePeers interface {
 	Gauge(ctx context.Context, address string, q peer.GaugeQuery) (peer.GaugeReading, error)
@@ -45,7 +41,7 @@ type GaugePeers interface {
 // GaugeOptions configures a Gauge.
 type GaugeOptions struct {
 	Host    string
-	Cluster GaugeCluster
+	Cluster follow.Cluster
 	// Peers is nil in a cluster that other hosts cannot join.
 	Peers GaugePeers
 	// Measure measures an instance on this host.
@@ -77,7 +73,7 @@ func NewGauge(o GaugeOptions) *Gauge {
 	return &Gauge{GaugeOptions: o, loads: map[source]sentLoad{}, foreign: map[string]time.Time{}}
 }
 
-// Read implements peer.Gauge.
+// Read serves the call peer.Gauge.
 func (g *Gauge) Read(ctx context.Context, q peer.GaugeQuery) (peer.GaugeReading, error) {
 	g.mu.Lock()
 	g.loads[source{q.Service, q.Host}] = sentLoad{q.Load, time.Now()}

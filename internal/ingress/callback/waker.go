@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -21,12 +22,6 @@ import (
 // All information comes from polling nginx. A notification from nginx only triggers a poll, so it
 // needs no authentication, and losing one delays a wake only until the host's next report.
 
-// WakerCluster provides the replicated state.
-type WakerCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
-}
-
 // Poll returns nginx's report on the sites that may sleep, by service. The error wraps
 // errors.ErrUnsupported if nginx serves requests but cannot hold them.
 type Poll func(ctx context.Context) (map[string]lbconfig.SiteActivity, error)
@@ -34,7 +29,7 @@ type Poll func(ctx context.Context) (map[string]lbconfig.SiteActivity, error)
 // WakerOptions configures a Waker.
 type WakerOptions struct {
 	Host    string
-	Cluster WakerCluster
+	Cluster follow.Writable
 	Poll    Poll
 	Log     *slog.Logger
 }

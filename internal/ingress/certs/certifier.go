@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/seal"
 	"github.com/supervisord/supervisord/internal/ingress/customers"
 	"github.com/supervisord/supervisord/internal/state"
@@ -22,10 +23,9 @@ import (
 
 // Cluster provides this host's view of the cluster.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Lagging
+	follow.Timed
 }
 
 // Log is the Raft log.

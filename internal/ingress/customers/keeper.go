@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/domains"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/redact"
@@ -19,9 +20,8 @@ import (
 
 // KeeperCluster provides this host's view of the cluster.
 type KeeperCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Timed
 }
 
 // Network reaches the application and the customers' names.

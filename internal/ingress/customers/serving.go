@@ -27,14 +27,9 @@ const (
 	grace = 10 * time.Second
 )
 
-// ServerCluster provides this host's view of the cluster.
-type ServerCluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
-
 // Server maintains the domains of one host.
 type Server struct {
-	cluster ServerCluster
+	cluster follow.Lagging
 	log     *slog.Logger
 	store   store
 
@@ -55,7 +50,7 @@ type Server struct {
 }
 
 // NewServer returns a Server for the files in dir. open checks a certificate and returns its PEM key.
-func NewServer(dir string, c ServerCluster, open func(state.Domain) ([]byte, error), log *slog.Logger) *Server {
+func NewServer(dir string, c follow.Lagging, open func(state.Domain) ([]byte, error), log *slog.Logger) *Server {
 	return &Server{cluster: c, log: log, store: store{dir: dir, open: open}}
 }
 

@@ -111,7 +111,9 @@ func startCluster(t *testing.T, m state.Mount, dir, volume string) (home, other,
 		}
 	}
 	a := server("a", volume)
-	daemon := httptest.NewServer(peer.Handler(peer.Services{Files: a}, nil, a.Log))
+	calls := peer.NewServer(a.Log)
+	calls.ServeFiles(a)
+	daemon := httptest.NewServer(calls.Handler(func(*http.Request) string { return "b" }))
 	t.Cleanup(daemon.Close)
 	scene.A.Peer = daemon.Listener.Addr().String()
 	cluster.Cluster = scene.Build()

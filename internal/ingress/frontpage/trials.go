@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -14,17 +15,10 @@ import (
 // retryInterval is the pause between the requests for a page that a release may have lost.
 const retryInterval = time.Second
 
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-}
-
 // Trials collects the evidence on the front pages in the open releases, while this host is the leader. A healthy
 // release costs two requests for each site.
 type Trials struct {
-	Cluster Cluster
+	Cluster follow.Timed
 	Visit   Visitor
 	// Changed is called when there is new evidence.
 	Changed func()

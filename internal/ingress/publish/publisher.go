@@ -25,14 +25,9 @@ type Log interface {
 	Propose(ctx context.Context, cmds ...state.Command) error
 }
 
-// Cluster is this host's copy of the state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
-
 // Publisher maintains the public address while this host is the leader.
 type Publisher struct {
-	Cluster Cluster
+	Cluster follow.Cluster
 	// Look returns the state with the hosts' latest health.
 	Look   func() problems.View
 	Log    Log

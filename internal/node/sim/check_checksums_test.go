@@ -10,7 +10,7 @@ import (
 
 // Checksums also checks that the hosts find no difference, whatever they have replayed or restored.
 func (p simPeers) Checksums(ctx context.Context, address string, q peer.ChecksumQuery) (state.Checksums, error) {
-	theirs, err := simCall(ctx, p, address, func(d peer.Services) (state.Checksums, error) { return d.Checksummer.Checksums(ctx, q) })
+	theirs, err := p.Client.Checksums(ctx, address, q)
 	if process := p.from.process.Load(); len(theirs) > 0 && process != nil {
 		if c, _ := process.node.Cluster.Current(); c.Index == q.Index {
 			p.from.sim.expectChecksums(c, theirs, "the state of "+address)

@@ -163,7 +163,7 @@ func (m *rehearsalModel) rehearse(st step) {
 	if err == nil {
 		hosts := sandbox.Cluster{Name: h.name, Here: daemon.sandbox, Spare: p.node.Tasks.Spare()}
 		if len(m.w.hosts) > 1 {
-			hosts.Peers = rehearsalPeers{simPeers{m.w.net, h}, m}
+			hosts.Peers = rehearsalPeers{m.w.net.peers(h), m}
 		}
 		report, err = hosts.Rehearse(ctx, c, spec, st.n == rehearsePrivately, func(u rehearsal.Update) { shown.WriteString(u.Output) })
 	}

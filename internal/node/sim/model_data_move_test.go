@@ -11,7 +11,6 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
-	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/cluster/replica"
 	"github.com/supervisord/supervisord/internal/data/tasks"
 	"github.com/supervisord/supervisord/internal/state"
@@ -34,7 +33,7 @@ func (m moveCluster) Current() (state.Cluster, <-chan struct{}) {
 	return c, changed
 }
 
-// movePeers adds the transfer of data to simPeers.
+// movePeers limits the time of a transfer of data.
 type movePeers struct{ simPeers }
 
 // Data implements tasks.Peers.
@@ -42,8 +41,7 @@ func (p movePeers) Data(ctx context.Context, address string, o exchange.DataOrde
 	// The real connection has keepalives, so it does not hang if the link is cut.
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	_, err := simCall(ctx, p.simPeers, address, func(d peer.Services) (int, error) { return 0, d.Data.Send(ctx, p.from.name, o, to) })
-	return err
+	return p.Client.Data(ctx, address, o, to)
 }
 
 // noScratches is the tasks.Containers of a Runner that never reads a backup.
@@ -159,4 +157,8 @@ func (h moveData) Load(_ context.Context, task string, spec state.Spec, service 
 		h.diskOf(pathOf(m)).replace(pathOf(m), h.model.copies[index][m.Target])
 	}
 	return nil
+}
+
+func (noScratches) ScratchLog(context.Context, string) (string, error) {
+	return "", errors.ErrUnsupported
 }

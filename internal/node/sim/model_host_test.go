@@ -18,6 +18,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/membership"
+	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/cluster/replica"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/helper/relay"
@@ -78,6 +79,7 @@ type simProcess struct {
 	node  *node.Node
 	store *raftstore.Store
 	wire  *raft.InmemTransport
+	calls *peer.Server
 	edits chan specsync.Edit
 	// ctx ends with the daemon.
 	ctx    context.Context
@@ -239,7 +241,7 @@ func (h *simHost) start() {
 		Listen: []string{"80"}, Status: "127.0.0.1:9371", Grace: plan.DefaultGrace,
 		Log: p.store, Replica: r, Engine: h.engine, Balance: h.balance, Prober: h.engine,
 		Sampler: h, Connections: h.sim.load.connections, Logger: quiet,
-		Peers: simPeers{h.sim.net, h}, File: simSpecFile{h}, Dial: h.dial,
+		Peers: h.sim.net.peers(h), File: simSpecFile{h}, Dial: h.dial,
 		Network: &network.Options{Engine: h.relays, Control: h.relays, Ports: func(int) ([]int, error) { return []int{5432}, nil }},
 		Health:  h, Recorded: emptyHistory{},
 		Releases: &deploy.Releases{Images: simImages{}, Pin: deploy.Pins{Names: simImages{}, Log: quiet}.Pin},
@@ -254,6 +256,10 @@ func (h *simHost) start() {
 		p.node = node.Assemble(parts)
 		p.node.Leader.Telemetry = remembering{p.node.Collector, h.sim.check}
 	}
+	p.calls = peer.NewServer(quiet)
+	p.node.Serve(p.calls, p.store)
+	// Every simulated host has every image.
+	peer.Fetch.Serve(p.calls, func(context.Context, peer.ImageQuery) (peer.None, error) { return peer.None{}, nil })
 	h.process.Store(p)
 	h.noticed(h.current())
 	h.sim.net.connect()

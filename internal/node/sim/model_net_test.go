@@ -1,10 +1,9 @@
 package sim
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"slices"
@@ -17,9 +16,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/cluster/peer"
-	"github.com/supervisord/supervisord/internal/cluster/session"
-	"github.com/supervisord/supervisord/internal/node"
-	"github.com/supervisord/supervisord/internal/state"
 )
 
 // simNet connects the hosts, for both Raft and calls between daemons. Each cut
@@ -136,18 +132,24 @@ func (n *simNet) majority(h *simHost) bool {
 
 // simPeers is one host's client for the other hosts.
 type simPeers struct {
+	*peer.Client
 	net  *simNet
 	from *simHost
 }
 
-var _ node.Peers = simPeers{}
+// peers returns a client that makes every call of package peer over the simulated network.
+func (n *simNet) peers(from *simHost) simPeers {
+	p := simPeers{net: n, from: from}
+	p.Client = peer.NewLinkedClient(from.name, p.link)
+	return p
+}
 
 func dialError(address string, err error) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Err: fmt.Errorf("%s: %w", address, err)}
 }
 
 // to returns the daemon at an address after the simulated network delay.
-func (p simPeers) to(ctx context.Context, address string) (peer.Services, *simHost, error) {
+func (p simPeers) to(ctx context.Context, address string) (*peer.Server, *simHost, error) {
 	s := p.net.sim
 	for _, h := range s.allHosts() {
 		if h.peer() != address {
@@ -156,19 +158,19 @@ func (p simPeers) to(ctx context.Context, address string) (peer.Services, *simHo
 		if p.net.broken(p.from, h) {
 			select {
 			case <-ctx.Done():
-				return peer.Services{}, nil, dialError(address, ctx.Err())
+				return nil, nil, dialError(address, ctx.Err())
 			case <-time.After(time.Second):
-				return peer.Services{}, nil, dialError(address, os.ErrDeadlineExceeded)
+				return nil, nil, dialError(address, os.ErrDeadlineExceeded)
 			}
 		}
 		time.Sleep(s.dice.Between("call/"+p.from.name, 100*time.Microsecond, 2*time.Millisecond))
 		process := h.process.Load()
 		if process == nil {
-			return peer.Services{}, nil, dialError(address, syscall.ECONNREFUSED)
+			return nil, nil, dialError(address, syscall.ECONNREFUSED)
 		}
-		return process.node.Services(process.store, nil, nil, nil), h, nil
+		return process.calls, h, nil
 	}
-	return peer.Services{}, nil, dialError(address, syscall.EHOSTUNREACH)
+	return nil, nil, dialError(address, syscall.EHOSTUNREACH)
 }
 
 // back returns an error if the response cannot reach the caller.
@@ -183,22 +185,19 @@ func (p simPeers) back(ctx context.Context, from *simHost) error {
 	return ctx.Err()
 }
 
-func simCall[T any](ctx context.Context, p simPeers, address string, f func(peer.Services) (T, error)) (answer T, err error) {
-	d, h, err := p.to(ctx, address)
+// link implements peer.Link.
+func (p simPeers) link(ctx context.Context, address string, serve func(*peer.Server) error) error {
+	server, h, err := p.to(ctx, address)
 	if err != nil {
-		return answer, err
+		return err
 	}
-	answer, err = f(d)
-	if lost := p.back(ctx, h); lost != nil {
-		var none T
-		return none, lost
-	}
-	return answer, err
+	err = serve(server)
+	return cmp.Or(p.back(ctx, h), err)
 }
 
 func (p simPeers) Propose(ctx context.Context, address string, proposal []byte) (exchange.Receipt, error) {
 	send := func(ctx context.Context) (exchange.Receipt, error) {
-		return simCall(ctx, p, address, func(d peer.Services) (exchange.Receipt, error) { return d.Log.Accept(ctx, proposal) })
+		return p.Client.Propose(ctx, address, proposal)
 	}
 	w := p.net.sim.cfg.world
 	if w == nil || w.congested.Load() == 0 || w.dice.Chance("congested/"+p.from.name, 0.5) {
@@ -242,104 +241,6 @@ func (w *world) crashInRound() {
 		w.harm()
 		b.host.engine.Crash(b.id, 2)
 	}
-}
-
-func (p simPeers) Report(ctx context.Context, address string, r exchange.Report) error {
-	_, err := simCall(ctx, p, address, func(d peer.Services) (int, error) { return 0, d.Leader.Report(ctx, r) })
-	return err
-}
-
-func (p simPeers) Recall(ctx context.Context, address string, span time.Duration) (exchange.Memory, error) {
-	return simCall(ctx, p, address, func(d peer.Services) (exchange.Memory, error) { return d.Telemetry.Recall(ctx, span) })
-}
-
-func (p simPeers) Frames(ctx context.Context, address string, newest map[string]time.Time) (exchange.Memory, error) {
-	return simCall(ctx, p, address, func(d peer.Services) (exchange.Memory, error) { return d.Frames.After(ctx, newest) })
-}
-
-func (p simPeers) Round(ctx context.Context, address string) (exchange.Round, error) {
-	return simCall(ctx, p, address, func(d peer.Services) (exchange.Round, error) { return d.Leader.Round(ctx) })
-}
-
-func (p simPeers) Standing(ctx context.Context, address string) (exchange.Standing, error) {
-	return simCall(ctx, p, address, func(d peer.Services) (exchange.Standing, error) { return d.Log.Standing(ctx) })
-}
-
-func (p simPeers) Enter(ctx context.Context, address string, e exchange.Entry) error {
-	_, err := simCall(ctx, p, address, func(d peer.Services) (int, error) { return 0, d.Members.Enter(ctx, e) })
-	return err
-}
-
-func (p simPeers) Points(ctx context.Context, address string, q exchange.PointsQuery) ([]exchange.Point, error) {
-	return simCall(ctx, p, address, func(d peer.Services) ([]exchange.Point, error) { return d.Telemetry.Points(ctx, q) })
-}
-
-func (p simPeers) Tasks(ctx context.Context, address string) ([]exchange.TaskProgress, error) {
-	return simCall(ctx, p, address, func(d peer.Services) ([]exchange.TaskProgress, error) { return d.Tasks.Progress(), nil })
-}
-
-func (p simPeers) Recorded(context.Context, string, exchange.RecordedQuery) (exchange.Recorded, error) {
-	return exchange.Recorded{}, fmt.Errorf("history: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Decided(context.Context, string, exchange.DecidedQuery) (*exchange.Decided, error) {
-	return nil, fmt.Errorf("history: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Replay(context.Context, string, exchange.DecidedQuery) (exchange.Replayed, error) {
-	return exchange.Replayed{}, fmt.Errorf("history: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Data(context.Context, string, exchange.DataOrder, io.Writer) error {
-	return fmt.Errorf("data: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Fetch(ctx context.Context, address, _ string) error {
-	return p.Ping(ctx, address)
-}
-
-func (p simPeers) Image(context.Context, string, string, io.Writer) error {
-	return fmt.Errorf("image: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Pulls(context.Context, string) ([]exchange.ImagePull, error) { return nil, nil }
-
-func (p simPeers) Candidates(context.Context, string, map[string]string) ([]state.Candidate, error) {
-	return nil, fmt.Errorf("candidates: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Key(context.Context, string, string) ([]byte, error) {
-	return nil, fmt.Errorf("key: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Purge(context.Context, string, exchange.PurgeOrder) (int, error) {
-	return 0, errors.New("there is no cache in a simulation")
-}
-
-func (p simPeers) Rehearse(context.Context, string, []string) (exchange.Rehearsal, error) {
-	return nil, fmt.Errorf("rehearse: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Session(context.Context, string, session.Order, <-chan session.Frame, *session.Writer) (int, error) {
-	return 0, errors.New("nobody works in simulated instances")
-}
-
-func (p simPeers) Logs(context.Context, string, exchange.LogQuery, io.Writer, io.Writer) error {
-	return fmt.Errorf("logs: %w", os.ErrInvalid)
-}
-
-func (p simPeers) Newer(ctx context.Context, address string, q peer.StateQuery) (bool, error) {
-	return simCall(ctx, p, address, func(d peer.Services) (bool, error) { return d.Lender.Newer(ctx, q) })
-}
-
-func (p simPeers) State(ctx context.Context, address string, to io.Writer) error {
-	_, err := simCall(ctx, p, address, func(d peer.Services) (int, error) { return 0, d.Lender.Lend(to) })
-	return err
-}
-
-func (p simPeers) Ping(ctx context.Context, address string) error {
-	_, err := simCall(ctx, p, address, func(peer.Services) (int, error) { return 0, nil })
-	return err
 }
 
 // bootstrap writes the initial Raft configuration to the disks of all hosts.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/data/disks"
 	"github.com/supervisord/supervisord/internal/data/failover"
 	"github.com/supervisord/supervisord/internal/data/tasks"
@@ -91,9 +92,9 @@ func attachData(w *world) hooks {
 func (d *dataModel) assembled(h *simHost, n *node.Node) []func(context.Context) error {
 	defer d.lock()()
 	host := d.hostOf(h)
-	n.Tasks.Cluster, n.Tasks.Peers = moveCluster{n.Cluster}, movePeers{simPeers{d.w.net, h}}
+	n.Tasks.Cluster, n.Tasks.Peers = moveCluster{n.Cluster}, movePeers{d.w.net.peers(h)}
 	n.Releases.TakeBackups = ordersOf(n).TakeBackups
-	n.Loops.VolumeMeter = disks.Meter{Host: h.name, Cluster: n.Cluster, Engine: host, Log: slog.New(slog.DiscardHandler)}.NewStep()
+	n.Loops.AddStep("volume meter", follow.Current, disks.Meter{Host: h.name, Cluster: n.Cluster, Engine: host, Log: slog.New(slog.DiscardHandler)}.NewStep())
 	return []func(context.Context) error{
 		backupRunner{host, n.Cluster}.run,
 		backupRunner{host, n.Cluster}.watchTargets,

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/cluster/peer"
 	"github.com/supervisord/supervisord/internal/data/locks"
 	"github.com/supervisord/supervisord/internal/helper/socket"
 	"github.com/supervisord/supervisord/internal/host/agent"
@@ -208,10 +207,6 @@ func (*simLocks) TableName(context.Context, locks.Table) (string, error) { retur
 
 // Close implements locks.Server.
 func (*simLocks) Close() {}
-
-func (p simPeers) Owners(ctx context.Context, address string, conns []socket.Conn) ([]string, error) {
-	return simCall(ctx, p, address, func(d peer.Services) ([]string, error) { return d.Owners.Owners(ctx, conns) })
-}
 
 // guardJob makes db a PostgreSQL server, and gives the job a limit and a host.
 func (f simFile) guardJob(services map[string]state.Service) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -128,13 +129,18 @@ func (sideFiles) TraceKeys(_ context.Context, _ state.Cluster, spec state.Spec, 
 // Finish implements deploy.Projects.
 func (sideFiles) Finish(_ state.Cluster, spec state.Spec) state.Spec { return spec }
 
+// CheckImageFiles is never called, because simulated images have no files.
+func (sideFiles) CheckImageFiles(state.Cluster, state.Spec, *state.Bundle, string, []state.InputFile) error {
+	return errors.ErrUnsupported
+}
+
 func attachSideProjects(w *world) hooks {
 	return hooks{
 		actions: map[string]func(step){"remove-project": func(st step) {
 			w.command(state.RemoveProject{Project: st.project, Volumes: st.n == 1, By: operator})
 		}},
 		parts: func(_ *simHost, p *node.Parts) {
-			p.Releases.SideProjects = func(p state.Project, _ bool) deploy.Projects {
+			p.Releases.SideProjects = func(p state.Project, _ bool) deploy.SideProject {
 				return sideFiles{check: w.check, side: compose.Side{Name: p.Name, Preview: p.IsPreview()}}
 			}
 		},

@@ -11,14 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/redact"
 )
-
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
 
 // Runtime runs commands in this host's containers.
 type Runtime interface {
@@ -29,7 +25,7 @@ type Runtime interface {
 // Options configures a Reader.
 type Options struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Cluster
 	Runtime Runtime
 	// Addresses maps instance ID to the IP address of its running container on
 	// this host. The address is "" for a container on the host network.

@@ -19,12 +19,6 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Now() time.Time
-}
-
 // Containers runs commands in this host's containers.
 type Containers interface {
 	// Run runs a command in a container and returns its exit code.
@@ -34,7 +28,7 @@ type Containers interface {
 // Options configures a Watcher.
 type Options struct {
 	Host       string
-	Cluster    Cluster
+	Cluster    follow.Timed
 	Containers Containers
 	// Addresses maps container address to instance ID on this host. The address
 	// of a relay, through which other hosts connect, maps to Relay, and the address

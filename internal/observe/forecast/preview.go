@@ -9,16 +9,15 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/capacity"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Cluster provides this host's copy of the replicated state.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
+	follow.Timed
 }
 
 // Recorder reads the data recorded by all hosts.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/observe/probe"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -25,13 +26,6 @@ const (
 	retryInterval = 2 * time.Second
 )
 
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time.
-	Now() time.Time
-}
-
 // Options configures what a Reporter checks.
 type Options struct {
 	// Host is this host's name.
@@ -41,7 +35,7 @@ type Options struct {
 	HasImage func(ctx context.Context, image string) (bool, error)
 	// MissingJobImages maps each image that a scheduled job lacks to a description. It may be nil.
 	MissingJobImages func() map[string]string
-	Cluster          Cluster
+	Cluster          follow.Timed
 	// Address returns the published address and the container IP of an instance
 	// on this host. It returns false if the instance has no container.
 	Address func(instance string) (address, ip string, ok bool)

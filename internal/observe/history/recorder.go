@@ -12,22 +12,18 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
-
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
 
 // RecorderOptions configures a Recorder.
 type RecorderOptions struct {
 	// Dir is the directory for the files. It need not exist yet.
 	Dir     string
 	Host    string
-	Cluster Cluster
+	Cluster follow.Cluster
 	// Settled reports whether the state has caught up since the daemon started. If it is nil, the
 	// state is always current.
 	Settled func() bool

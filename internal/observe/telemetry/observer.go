@@ -11,6 +11,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/observe/history"
@@ -20,10 +21,7 @@ import (
 
 // Cluster provides this host's copy of the replicated state.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	// Now returns the cluster time. ClockAhead returns how far this host's
-	// clock is ahead of the cluster time.
-	Now() time.Time
+	follow.Timed
 	ClockAhead() time.Duration
 }
 

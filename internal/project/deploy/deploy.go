@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/decide/preflight"
 	"github.com/supervisord/supervisord/internal/state"
@@ -26,10 +27,8 @@ import (
 
 // Cluster provides this host's view of the cluster.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
-	// Connected reports whether the state can be trusted to be current.
-	Connected() bool
+	follow.Writable
+	follow.Lagging
 }
 
 // File parses compose files as this host parses its own.
@@ -102,12 +101,14 @@ type Releases struct {
 	Preflight func(ctx context.Context, h state.Host, q preflight.Query) (preflight.Findings, error)
 	// SideProjects returns what replaces Projects for a side project, and resolves its files into specs
 	// with qualified names. If it is nil, side projects cannot be deployed.
-	SideProjects func(p state.Project, restricted bool) Projects
+	SideProjects func(p state.Project, restricted bool) SideProject
 
 	target    state.DeployTarget
 	rehearsal bool
 	// project is the side project as the deploy will leave it; see admit.
 	project state.Project
+	// side is nil for the main project.
+	side SideProject
 }
 
 // Deploy applies a compose file. It waits for earlier deploys of the project, parses the file

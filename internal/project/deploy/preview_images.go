@@ -21,17 +21,10 @@ const (
 	maxSecretFile = 256 << 10
 )
 
-// imageChecker is the part of a side project's Projects that knows the secrets of other projects.
-type imageChecker interface {
-	// CheckImageFiles returns an error if files of a spec's image have such secrets.
-	CheckImageFiles(c state.Cluster, spec state.Spec, b *state.Bundle, image string, files []state.InputFile) error
-}
-
 // checkPreviewImages rejects a preview that would run an image of a permanent project into which the build has
 // copied that project's secrets, as COPY . . does.
 func (r *Releases) checkPreviewImages(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) error {
-	checker, ok := r.Projects.(imageChecker)
-	if !ok || !r.project.IsPreview() || r.ReadImageDirectory == nil {
+	if !r.project.IsPreview() || r.ReadImageDirectory == nil {
 		return nil
 	}
 	unchecked, names := permanentImages(c)
@@ -48,7 +41,7 @@ func (r *Releases) checkPreviewImages(ctx context.Context, c state.Cluster, spec
 		if err != nil {
 			return fmt.Errorf("look for secrets in the image of %s: %w", name, err)
 		}
-		if err := checker.CheckImageFiles(c, spec, d.Project, imageOf(spec.Services[name]), files); err != nil {
+		if err := r.side.CheckImageFiles(c, spec, d.Project, imageOf(spec.Services[name]), files); err != nil {
 			return err
 		}
 	}

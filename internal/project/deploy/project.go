@@ -26,6 +26,13 @@ type Projects interface {
 	Finish(c state.Cluster, spec state.Spec) state.Spec
 }
 
+// SideProject is Projects for one side project.
+type SideProject interface {
+	Projects
+	// CheckImageFiles returns an error if files of a spec's image have the secrets of another project.
+	CheckImageFiles(c state.Cluster, spec state.Spec, b *state.Bundle, image string, files []state.InputFile) error
+}
+
 // resolve returns the spec of a deploy, whose images are already set in text.
 func (r *Releases) resolve(ctx context.Context, c state.Cluster, text []byte, d exchange.Deploy) (spec state.Spec, warnings []string, err error) {
 	switch {

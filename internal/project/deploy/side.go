@@ -50,7 +50,8 @@ func (r *Releases) admit(c state.Cluster, d exchange.Deploy) (*Releases, exchang
 		return nil, d, conflict(err)
 	}
 	side := *r
-	side.project, side.Projects = p, r.SideProjects(p, r.target.Restricted)
+	side.project, side.side = p, r.SideProjects(p, r.target.Restricted)
+	side.Projects = side.side
 	if p.IsPreview() {
 		// The project stays a preview if its declaration or the project itself is removed before the commit.
 		side.target.Options = state.ProjectOptions{Expire: &p.Expire, Idle: &p.Idle}

@@ -16,16 +16,11 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
-
 // Copies provides the files that containers mount. Each content has its own path, so an
 // instance sees the files of its revision whatever is deployed later.
 type Copies struct {
 	Host    string
-	Cluster Cluster
+	Cluster follow.Cluster
 	// Dir is on a file system in memory. Such file systems are usually mounted with noexec,
 	// so programs are in ProgramDir instead.
 	Dir, ProgramDir string

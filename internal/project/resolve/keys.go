@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/cluster/seal"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -37,7 +38,7 @@ type KeyPeers interface {
 type Keys struct {
 	Host    string
 	Ring    *seal.Ring
-	Cluster Cluster
+	Cluster follow.Cluster
 	// Peers is nil in a single-host cluster. Addresses lists hosts to ask in addition to
 	// those in the state.
 	Peers     KeyPeers

@@ -46,7 +46,7 @@ func withMain(t *testing.T, files map[string]string) *host {
 	h := newHost(t, replicatest.New(t, "a"), "a", nil)
 	h.environ = []string{"PASSWORD=password-of-shop"}
 	h.cluster.Must(t, state.RegisterHost{Name: "a", Server: "a", Format: state.Format, CPUs: 8, Memory: 32 << 30})
-	h.start().releases.SideProjects = func(p state.Project, restricted bool) deploy.Projects {
+	h.start().releases.SideProjects = func(p state.Project, restricted bool) deploy.SideProject {
 		return h.project.Side(p, restricted)
 	}
 	h.deploy(newDirectory(t, files).request())

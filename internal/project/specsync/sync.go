@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/text"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/dbversion"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/redact"
@@ -31,8 +32,7 @@ type Edit struct {
 
 // Cluster provides this host's copy of the replicated state.
 type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-	Propose(ctx context.Context, cmds ...state.Command) error
+	follow.Writable
 	// Settled reports whether this host has the cluster's current spec. Until
 	// then, the state may be as old as the last snapshot.
 	Settled() bool

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
@@ -94,4 +95,9 @@ func (b *Backend) Settle() {
 			b.Must(state.Gone{ID: i.ID})
 		}
 	}
+}
+
+// SetAutoscale implements server.ReleaseBackend.
+func (*Backend) SetAutoscale(text []byte, service string, values map[string]string) ([]byte, error) {
+	return compose.SetAutoscale("docker-compose.prod.yml", text, service, values)
 }

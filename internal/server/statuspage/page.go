@@ -14,17 +14,13 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Days is the number of days that the page shows. Outages go back only as far
 // as the recorded events.
 const Days = 30
-
-// Cluster provides this host's copy of the replicated state.
-type Cluster interface {
-	Current() (state.Cluster, <-chan struct{})
-}
 
 // History provides the recorded data.
 type History interface {
@@ -33,7 +29,7 @@ type History interface {
 
 // Page is the HTTP handler for the status page. It must not be copied.
 type Page struct {
-	Cluster Cluster
+	Cluster follow.Cluster
 	History History
 	// Now is the clock.
 	Now func() time.Time

@@ -9,11 +9,55 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 )
 
-// Logs, images and data are sent as frames: a one-byte kind, a four-byte
+// Stream is the name of a call whose response is two streams, like the output of a program.
+type Stream[In any] string
+
+// streamHandler is the function behind a Stream.
+type streamHandler[In any] func(ctx context.Context, in In, stdout, stderr io.Writer) error
+
+// Serve is like [Call.Serve].
+func (k Stream[In]) Serve(s *Server, f streamHandler[In]) {
+	s.add(string(k), f, func(w http.ResponseWriter, r *http.Request) {
+		var in In
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&in); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		out := &frameWriter{out: w, rc: http.NewResponseController(w)}
+		if k == Stream[In](Migrations) {
+			out.timeout = rehearsalWriteTimeout
+		}
+		err := f(r.Context(), in, out.of(frameOut), out.of(frameErr))
+		if r.Context().Err() == nil {
+			out.end(err)
+		}
+	})
+}
+
+// rehearsalWriteTimeout ends the rehearsal of a caller that has stopped reading.
+const rehearsalWriteTimeout = time.Minute
+
+// Call calls the host at address.
+func (k Stream[In]) Call(ctx context.Context, c *Client, address string, in In, stdout, stderr io.Writer) error {
+	if c.link != nil {
+		return deliver(ctx, c, address, string(k), func(ctx context.Context, f streamHandler[In]) error { return f(ctx, in, stdout, stderr) })
+	}
+	response, err := post(ctx, c, address, string(k), encodingJSON, in)
+	if err == nil {
+		err = readStreams(address, response, stdout, stderr)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", k, err)
+	}
+	return nil
+}
+
+// The streams are sent as frames: a one-byte kind, a four-byte
 // big-endian length, and the payload. The last frame is frameEnd, whose payload
 // is an error message or empty. A stream without it was truncated.
 const (
@@ -30,11 +74,18 @@ type frameWriter struct {
 	mu  sync.Mutex
 	out io.Writer
 	rc  *http.ResponseController
+	// timeout limits the writing of each frame, unless it is 0.
+	timeout time.Duration
 }
 
 func (w *frameWriter) frame(kind byte, p []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.timeout > 0 {
+		if err := w.rc.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+			return err
+		}
+	}
 	var head [5]byte
 	head[0] = kind
 	binary.BigEndian.PutUint32(head[1:], uint32(len(p)))
@@ -67,22 +118,6 @@ func (s half) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// stream registers a call whose response is two streams.
-func stream[In any](mux *http.ServeMux, path string, call func(r *http.Request, in In, stdout, stderr io.Writer) error) {
-	mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
-		var in In
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&in); err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		out := &frameWriter{out: w, rc: http.NewResponseController(w)}
-		err := call(r, in, out.of(frameOut), out.of(frameErr))
-		if r.Context().Err() == nil {
-			out.end(err)
-		}
-	})
-}
-
 // end sends the last frame.
 func (w *frameWriter) end(err error) {
 	text := ""
@@ -93,36 +128,8 @@ func (w *frameWriter) end(err error) {
 	_ = w.frame(frameEnd, []byte(text))
 }
 
-// Logs calls [Logs.Logs] on the host at address.
-func (c *Client) Logs(ctx context.Context, address string, q exchange.LogQuery, stdout, stderr io.Writer) error {
-	if err := c.stream(ctx, address, pathLogs, q, stdout, stderr); err != nil {
-		return fmt.Errorf("log: %w", err)
-	}
-	return nil
-}
-
-// Image calls [Images.Save] on the host at address.
-func (s shelf) Image(ctx context.Context, address, image string, to io.Writer) error {
-	if err := s.c.stream(ctx, address, pathImage, fetchBody{image}, to, io.Discard); err != nil {
-		return fmt.Errorf("image: %w", err)
-	}
-	return nil
-}
-
-// Data calls [Data.Send] on the host at address.
-func (c *Client) Data(ctx context.Context, address string, o exchange.DataOrder, to io.Writer) error {
-	if err := c.stream(ctx, address, pathData, o, to, io.Discard); err != nil {
-		return fmt.Errorf("data of %s: %w", o.Service, err)
-	}
-	return nil
-}
-
-// stream makes a call whose response is two streams.
-func (c *Client) stream(ctx context.Context, address, path string, body any, stdout, stderr io.Writer) (err error) {
-	response, err := c.post(ctx, address, path, body)
-	if err != nil {
-		return err
-	}
+// readStreams copies and closes a response.
+func readStreams(address string, response *http.Response, stdout, stderr io.Writer) (err error) {
 	defer func() { err = errors.Join(err, response.Body.Close()) }()
 	if response.StatusCode != http.StatusOK {
 		return &exchange.RemoteError{Address: address, Message: "answers " + response.Status}
