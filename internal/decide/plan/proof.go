@@ -15,7 +15,7 @@ const (
 	// steadyFor is how long an instance must have been ready. Without a health check, an instance is ready
 	// even if it is about to exit.
 	steadyFor = 5 * time.Second
-	// attempts is the number of failed moves that fail the round.
+	// attempts is the number of failed moves that fail the round. A stop-first service has one, because each interrupts it.
 	attempts = 3
 )
 
@@ -39,7 +39,13 @@ func ProofNeedsInstance(c state.Cluster, now time.Time) bool {
 func ProofFailure(c state.Cluster, now time.Time) string {
 	f, _ := c.Failures.Get(ProofCandidate(c))
 	sinceReboot := f.Host == c.Maintenance.Host() && f.Last.After(c.Maintenance.Since)
-	if !sinceReboot || f.Count < attempts || !ProofNeedsInstance(c, now) {
+	if !sinceReboot || !ProofNeedsInstance(c, now) {
+		return ""
+	}
+	if c.Main().Spec.Services[f.Service].Update.StopFirst {
+		return fmt.Sprintf("%s failed: %s", f.Service, f.Reason)
+	}
+	if f.Count < attempts {
 		return ""
 	}
 	return fmt.Sprintf("%s failed %d times in a row: %s", f.Service, f.Count, f.Reason)
@@ -74,17 +80,19 @@ func ProofCandidate(c state.Cluster) string {
 	}
 	c = c.Main()
 	h, _ := c.Hosts.Get(c.Maintenance.Host())
-	var checked, unchecked []string
+	var checked, unchecked, interrupted []string
 	for name, s := range c.Spec.Services {
 		switch {
 		case !isRunning(c, s) || !canProve(c, s, h):
+		case s.Update.StopFirst:
+			interrupted = append(interrupted, name)
 		case s.Ingress != nil || s.Container.Healthcheck != nil:
 			checked = append(checked, name)
 		default:
 			unchecked = append(unchecked, name)
 		}
 	}
-	for _, names := range [][]string{checked, unchecked} {
+	for _, names := range [][]string{checked, unchecked, interrupted} {
 		if len(names) > 0 {
 			return slices.Min(names)
 		}
@@ -101,10 +109,10 @@ func isRunning(c state.Cluster, s state.Service) bool {
 	return !slices.ContainsFunc(slices.Collect(c.Replicas(s.Name)), state.Instance.IsAdopted)
 }
 
-// canProve reports whether an instance of a service can start on an empty host before another instance stops.
+// canProve reports whether an instance of a service can move to an empty host without taking a site down.
 func canProve(c state.Cluster, s state.Service, h state.Host) bool {
 	placedFreely := !s.Global && s.SidecarOf() == ""
-	if !placedFreely || s.Update.StopFirst || !s.Eligible(h) {
+	if !placedFreely || (s.Update.StopFirst && s.Ingress != nil) || !s.Eligible(h) {
 		return false
 	}
 	var memory int64

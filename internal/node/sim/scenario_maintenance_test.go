@@ -377,11 +377,20 @@ func TestSimMaintenance(t *testing.T) {
 
 // Nothing else would place the single instance of web on a host that has returned.
 func TestSimMaintenanceProvesEachHost(t *testing.T) {
+	testProofOfHosts(t, composeKeys{"services.web.expose": "[80]"}, 3, "web failed 3 times")
+}
+
+// An instance without clients stops before its replacement starts.
+func TestSimMaintenanceProvesEachHostWithALoneWorker(t *testing.T) {
+	testProofOfHosts(t, nil, 1, "web failed: ")
+}
+
+func testProofOfHosts(t *testing.T, keys composeKeys, failures int, reason string) {
 	project := dataProject(map[string]string{"db": "[data:" + postgresDirectory + "]"})
-	project = project.with(composeKeys{"services.web.image": "web:1", "services.web.deploy.replicas": "1", "services.web.expose": "[80]"})
+	project = project.with(composeKeys{"services.web.image": "web:1", "services.web.deploy.replicas": "1"}).with(keys)
 	for update, want := range map[string]map[state.EventKind]int{
 		"/bin/true":   {state.EventHostRebooting: 3, state.EventHostMaintained: 3, state.EventMaintenanceFinished: 1},
-		harmfulUpdate: {state.EventHostRebooting: 1, state.EventHostMaintained: 0, state.EventInstanceFailed: 3},
+		harmfulUpdate: {state.EventHostRebooting: 1, state.EventHostMaintained: 0, state.EventInstanceFailed: failures},
 	} {
 		t.Run(path.Base(update), func(t *testing.T) {
 			inParallel(t)
@@ -394,7 +403,7 @@ func TestSimMaintenanceProvesEachHost(t *testing.T) {
 			for _, e := range o.events {
 				t.Log(e.At.Format(time.TimeOnly), wording.Event(e))
 				counts[e.Kind]++
-				if e.Kind == state.EventMaintenanceStopped && !strings.Contains(e.Reason, "web failed 3 times") {
+				if e.Kind == state.EventMaintenanceStopped && !strings.Contains(e.Reason, reason) {
 					t.Errorf("the round has stopped for the reason %q", e.Reason)
 				}
 			}
