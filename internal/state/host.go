@@ -147,6 +147,12 @@ func (c Cluster) OnHost(name string) []Instance {
 	return here
 }
 
+// LiveHost returns a host that is in the cluster and is not lost. A missing row of Hosts would pass as not lost.
+func (c Cluster) LiveHost(name string) (Host, bool) {
+	h, ok := c.Hosts.Get(name)
+	return h, ok && !h.IsLost()
+}
+
 // HostOfServer returns the host with the given Raft server ID.
 func (c Cluster) HostOfServer(server string) (Host, bool) {
 	for h := range c.Hosts.Values() {

@@ -10,13 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/test/internal/hosts"
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
-// TestDirectoriesAcrossHosts upgrades two hosts from format 9 while a laptop deploys a directory that
-// only the second host has, and then deploys that directory and an htpasswd file.
+// TestDirectoriesAcrossHosts upgrades two hosts from format 9, which is below the floor of rolling upgrades. A laptop
+// then deploys a directory that only the second host has, and an htpasswd file.
 func TestDirectoriesAcrossHosts(t *testing.T) {
 	testenv.Full(t)
 	old := releases.Binary(t, releases.Format9)
@@ -48,15 +49,10 @@ func TestDirectoriesAcrossHosts(t *testing.T) {
 	l.write("conf.d/a.conf", "laptop")
 
 	upgrade(first, 1)
-	l.expect(0, "missing or empty on h1", url, "up", "--build")
-	l.awaitInstances(l.Hosts, "code-1")
+	l.awaitOutput(first, "which is older than "+stateformat.FloorVersion, "supervisord", "status")
 	upgrade(second, 2)
-	out := l.expect(0, "your copy differs from /etc/supervisord/conf.d on h2", url, "up")
-	if !strings.Contains(out, "revision 1 is up to date") {
-		t.Fatalf("an unchanged deploy printed:\n%s", out)
-	}
-
-	l.expect(0, "revision 2", url, "up", "--overwrite", "conf.d")
+	l.expect(0, "revision 1", url, "up", "--build", "--overwrite", "conf.d")
+	l.awaitInstances(l.Hosts, "code-1")
 	for _, h := range l.Hosts {
 		l.eventually(h.Name+" has the directory", remoteWait, func() string {
 			const read = `cat /etc/supervisord/conf.d/a.conf
@@ -74,7 +70,7 @@ docker cp $(docker ps --format '{{.ID}} {{.Image}}' | grep " $1:" | cut -d' ' -f
 	// This is "secret" as hashed by htpasswd -s.
 	l.write("users", "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n")
 	l.write("docker-compose.prod.yml", strings.Replace(file, "port: 4000,", "port: 4000, basic_auth: users,", 1))
-	l.expect(0, "revision 3", url, "up")
+	l.expect(0, "revision 2", url, "up")
 	for _, h := range l.Hosts {
 		l.eventually(h.Name+" requires the password", remoteWait, func() string {
 			const probe = `stat -c '%a %G' /etc/nginx/supervisord.d/texts/*.users

@@ -20,14 +20,8 @@ import (
 // the versions differ, each of them leads, deploys and rolls back.
 func TestMixedVersions(t *testing.T) {
 	testenv.Release(t)
-	latest := releases.Latest(t)
-	for _, release := range []string{releases.Baseline, releases.Format8, releases.Format17, latest} {
-		t.Run(release, func(t *testing.T) {
-			if release != latest {
-				testenv.Full(t)
-			}
-			testMixedVersions(t, releases.Binary(t, release))
-		})
+	for _, release := range []string{releases.Floor, releases.Latest(t)} {
+		t.Run(release, func(t *testing.T) { testMixedVersions(t, releases.Binary(t, release)) })
 	}
 }
 
@@ -92,9 +86,6 @@ func (s *scene) upgradeHost(h *hosts.Host, binary string, revision uint64) {
 	// A deploy can leave the instances unevenly spread, and the leader then moves some.
 	s.eventually("spread evenly", 3*time.Minute, s.spread(replicas/3))
 	before := containers()
-	const record = "/var/lib/supervisord/compose.json"
-	// A record with a digest belongs to a revision that stores its own inputs, and needs no migration.
-	migrates := !strings.Contains(s.exec(h, "cat", record), `"text":"sha256:`)
 	s.must(h.Copy(s.Context(), binary, "/root/supervisord", "755"))
 	s.exec(h, "/root/supervisord", "install")
 	s.eventually("the new version is registered everywhere", 3*time.Minute, func() string {
@@ -103,12 +94,6 @@ func (s *scene) upgradeHost(h *hosts.Host, binary string, revision uint64) {
 			if err != nil || !slices.ContainsFunc(st.Hosts, func(o api.Host) bool { return o.Name == h.Name && o.Version == "v0.0.2" }) {
 				return fmt.Sprintf("%s reports %+v, %v", other.Name, st.Hosts, err)
 			}
-		}
-		return ""
-	})
-	s.eventually("the compose file is read", 3*time.Minute, func() string {
-		if text := s.exec(h, "cat", record); migrates && !strings.Contains(text, `"inputs"`) {
-			return text
 		}
 		return ""
 	})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -21,7 +20,12 @@ import (
 func TestUpgradeFromLatestRelease(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	for _, release := range slices.Compact([]string{releases.Format17, releases.Format19, releases.Latest(t)}) {
+	testUpgrade(t, releases.Latest(t), "")
+}
+
+func TestUpgradeFromEarlierReleases(t *testing.T) {
+	testenv.Release(t)
+	for _, release := range []string{releases.Format17, releases.Format19, releases.Floor} {
 		t.Run(release, func(t *testing.T) { testUpgrade(t, release, "") })
 	}
 }

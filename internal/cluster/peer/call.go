@@ -116,6 +116,9 @@ func call[In, Out any](ctx context.Context, c *Client, address, name string, e e
 }
 
 func post[In any](ctx context.Context, c *Client, address, name string, e encoding, in In) (*http.Response, error) {
+	if address == "" {
+		return nil, fmt.Errorf("call %s: the host is not in the cluster, or has no cluster address", name)
+	}
 	data, err := e.marshal(in)
 	if err != nil {
 		return nil, fmt.Errorf("call %s: %w", name, err)

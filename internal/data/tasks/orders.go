@@ -122,8 +122,8 @@ func runningRestore(c state.Cluster, o exchange.TaskOrder) (state.Task, bool) {
 		sameKey := o.SignedBy == "" || t.SignedBy == o.SignedBy
 		if restores && sameData && sameSource && sameKey {
 			// checkTurn rejects the order if the task may never end.
-			h, _ := c.Hosts.Get(t.Host)
-			return t, !h.IsLost()
+			_, live := c.LiveHost(t.Host)
+			return t, live
 		}
 	}
 	return state.Task{}, false

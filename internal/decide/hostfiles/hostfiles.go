@@ -101,7 +101,7 @@ func Locate(c state.Cluster, dir string) Place {
 
 func hostsOf(c state.Cluster, service string) (hosts []string) {
 	for i := range c.Replicas(service) {
-		if h, _ := c.Hosts.Get(i.Host); i.Phase == state.Ready && !h.IsLost() {
+		if _, live := c.LiveHost(i.Host); i.Phase == state.Ready && live {
 			hosts = append(hosts, i.Host)
 		}
 	}

@@ -145,8 +145,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, path string, read
 		return
 	}
 	// Two hosts can disagree for a moment, and must not pass a request back and forth.
-	h, _ := c.Hosts.Get(place.Hosts[0])
-	if !mayForward || s.Peers == nil || h.IsLost() {
+	h, live := c.LiveHost(place.Hosts[0])
+	if !mayForward || s.Peers == nil || !live {
 		respond(w, http.StatusServiceUnavailable)
 		return
 	}

@@ -202,8 +202,8 @@ func (a All) detailPoolHosts(ctx context.Context, c state.Cluster, q exchange.Re
 	ctx, cancel := context.WithTimeout(ctx, recordedTimeout)
 	defer cancel()
 	for n, subject := range q.Subjects {
-		h, _ := c.Hosts.Get(subject.Name)
-		if subject.Kind != exchange.OfHost || !c.InPool(h.Name) || h.IsLost() || a.Peers == nil {
+		h, live := c.LiveHost(subject.Name)
+		if subject.Kind != exchange.OfHost || !c.InPool(h.Name) || !live || a.Peers == nil {
 			continue
 		}
 		single := q

@@ -77,8 +77,8 @@ func (r *Releases) removePreviews(ctx context.Context, c state.Cluster, spec sta
 func awaitsLiveHost(c state.Cluster, project string) bool {
 	p, _ := c.Projects.Get(project)
 	return slices.ContainsFunc(c.UnconfirmedHosts(p), func(name string) bool {
-		h, _ := c.Hosts.Get(name)
-		return !h.IsLost()
+		_, live := c.LiveHost(name)
+		return live
 	})
 }
 

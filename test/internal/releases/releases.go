@@ -17,11 +17,13 @@ import (
 )
 
 const (
-	// Format19 is the release with state format 19 from which upgrades are always tested.
+	// Floor is the oldest release from which a rolling upgrade works.
+	Floor = "c14d5adf"
+	// Format19 is the release with state format 19 from which upgrades are tested.
 	Format19 = "95aedb0c"
-	// Format17 is the release with state format 17 from which upgrades are always tested.
+	// Format17 is the release with state format 17 from which upgrades are tested.
 	Format17 = "d2f6e704"
-	// Format12 is the release with state format 12 from which upgrades are always tested.
+	// Format12 is the release with state format 12 from which upgrades are tested.
 	Format12 = "94040741"
 	// Format9 is the last release with state format 9, before revisions included directories.
 	Format9 = "b9557ea4"
