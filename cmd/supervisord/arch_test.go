@@ -49,7 +49,7 @@ func ownedBy() map[string][]string {
 		"github.com/klauspost/compress":       {"backup"},
 		"github.com/fxamacker/cbor":           {"internal/cluster/peer"},
 		"github.com/aws":                      {"backup/sink", "internal/ingress/dnszone"},
-		"github.com/spf13/cobra":              {"cmd/supervisord"},
+		"github.com/spf13/cobra":              {"cmd/supervisord", "internal/helper/subcommands", "supervisor"},
 	}
 }
 

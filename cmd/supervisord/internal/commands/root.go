@@ -13,6 +13,7 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands/hosts"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands/operate"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
+	"github.com/supervisord/supervisord/internal/helper/subcommands"
 )
 
 // Program is the process that a command runs in.
@@ -82,7 +83,7 @@ func groups(e cli.Env) []group {
 		}},
 		{"Hosts", list{
 			hostsCommand, hosts.Install(e), hosts.Init(e), hosts.Join(e), hosts.Token(e), hosts.Leave(e), hosts.Recover(e), hosts.Run(e),
-			hosts.Relay(e), data.Mirror(e), data.VolumeTool(e), hosts.FilterPorts(),
+			hosts.FilterPorts(),
 		}},
 		{"Access", list{operate.Context(e), operate.APIToken(e), operate.Whoami(e), operate.Audit(e), operate.DialStdio(e)}},
 		{"More", list{deploy.Adopt(e), deploy.Export(e), version(e)}},
@@ -131,6 +132,7 @@ the topics commands, flags and exit-codes.
 	for _, g := range all {
 		root.AddCommand(g.commands...)
 	}
+	root.AddCommand(subcommands.All()...)
 	addCompletion(e, root, &all[len(all)-1])
 	deploy.MergeRepeatedFiles(root)
 	cli.NameVariables(root)

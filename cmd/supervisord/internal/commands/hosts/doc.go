@@ -1,3 +1,3 @@
 // Package hosts has the commands that install the daemon, run it, and manage the hosts of a cluster.
-// Programs start relay and filter-ports, not users.
+// systemd starts filter-ports.
 package hosts

@@ -1,16 +1,15 @@
-package data
+package subcommands
 
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/helper/mirror"
 )
 
-// Mirror returns the command run by the containers that copy data between
+// mirrorCommand returns the command run by the containers that copy data between
 // hosts. Only the daemon calls it. Without arguments it waits, so that the
 // daemon can exec it again in the same container.
-func Mirror(e cli.Env) *cobra.Command {
+func mirrorCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "mirror [WORK DIR]",
 		Short:  "Copy service data between hosts (started by the daemon)",
@@ -21,7 +20,7 @@ func Mirror(e cli.Env) *cobra.Command {
 				<-cmd.Context().Done()
 				return nil
 			}
-			return mirror.Run(args[0], args[1], e.In, e.Out)
+			return mirror.Run(args[0], args[1], cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	}
 }

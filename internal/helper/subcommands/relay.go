@@ -1,4 +1,4 @@
-package hosts
+package subcommands
 
 import (
 	"context"
@@ -12,16 +12,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/helper/lease"
 	"github.com/supervisord/supervisord/internal/helper/relay"
 	"github.com/supervisord/supervisord/internal/helper/socket"
 	"github.com/supervisord/supervisord/internal/helper/vip"
 )
 
-// Relay returns the command run by the containers that relay connections
+// relayCommand returns the command run by the containers that relay connections
 // between hosts. Only the daemon calls it.
-func Relay(e cli.Env) *cobra.Command {
+func relayCommand() *cobra.Command {
 	o := relay.Options{}
 	refuse := false
 	balance := false
@@ -33,11 +32,11 @@ func Relay(e cli.Env) *cobra.Command {
 		Use:    "relay",
 		Short:  "Relay connections between hosts (started by the daemon)",
 		Hidden: true,
-		Args:   cli.Want(),
+		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case keep:
-				return lease.Keep(cmd.Context(), o.Dir, slog.New(slog.NewTextHandler(e.Err, nil)))
+				return lease.Keep(cmd.Context(), o.Dir, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 			case acceptFor > 0:
 				return socket.AcceptFor(cmd.Context(), acceptFor, strings.Split(o.Listen, ","))
 			case refuse:
@@ -49,7 +48,7 @@ func Relay(e cli.Env) *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("--connect: %w", err)
 				}
-				return vip.Connect(cmd.Context(), o.Dir, to, slog.New(slog.NewTextHandler(e.Err, nil)))
+				return vip.Connect(cmd.Context(), o.Dir, to, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 			case redirects != "":
 				var all []vip.Redirect
 				if err := json.Unmarshal([]byte(redirects), &all); err != nil {
@@ -57,7 +56,7 @@ func Relay(e cli.Env) *cobra.Command {
 				}
 				return vip.SetRedirects(all)
 			}
-			o.Log = slog.New(slog.NewTextHandler(e.Err, nil))
+			o.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 			err := relay.Run(cmd.Context(), o)
 			if cmd.Context().Err() != nil && errors.Is(err, context.Canceled) {
 				return nil

@@ -1,15 +1,14 @@
-package data
+package subcommands
 
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/internal/helper/volumetool"
 )
 
-// VolumeTool returns the command run by the containers that back up and restore files.
+// volumeToolCommand returns the command run by the containers that back up and restore files.
 // Without an argument it waits, so that the daemon can exec it again in the same container.
-func VolumeTool(e cli.Env) *cobra.Command {
+func volumeToolCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    volumetool.Command + " [REQUEST]",
 		Short:  "Back up and restore files (started by the daemon)",
@@ -20,7 +19,7 @@ func VolumeTool(e cli.Env) *cobra.Command {
 				<-cmd.Context().Done()
 				return nil
 			}
-			return volumetool.Serve(cmd.Context(), args[0], e.In, e.Out, e.Err)
+			return volumetool.Serve(cmd.Context(), args[0], cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 }
