@@ -170,12 +170,12 @@ func TestDocsArchitectureHasAllPackages(t *testing.T) {
 			t.Errorf("docs/internals/architecture.md: there is no package %s", p[1])
 		}
 	}
-	files, err := filepath.Glob(filepath.Join(root, "supervisor/*/*.go"))
+	layers, err := filepath.Glob(filepath.Join(root, "internal/*"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range files {
-		name := "supervisor/" + filepath.Base(filepath.Dir(file))
+	for _, layer := range layers {
+		name := "internal/" + filepath.Base(layer)
 		if !strings.Contains(page, "`"+name+"`") {
 			t.Errorf("docs/internals/architecture.md does not say what %s is for", name)
 		}
