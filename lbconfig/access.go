@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/netip"
 	"path"
-	"reflect"
 	"slices"
 	"strings"
 )
@@ -27,16 +26,6 @@ type Access struct {
 	// on responses to clients. An empty value removes the header.
 	RequestHeaders  map[string]string `json:"request_headers,omitempty"`
 	ResponseHeaders map[string]string `json:"response_headers,omitempty"`
-}
-
-// IsNew reports whether the site uses features that older versions do not
-// support. A host that ignored them would expose more than it should.
-func (i Ingress) IsNew() bool {
-	a := i.Access
-	if i.Protocol != "" || i.Timeouts.WebSocket != 0 || !reflect.ValueOf(i.Own).IsZero() {
-		return true
-	}
-	return len(i.Paths) > 0 || a.Canonical != "" || a.BasicAuth != "" || len(a.Allow)+len(a.RequestHeaders)+len(a.ResponseHeaders) > 0
 }
 
 // headerValueForm excludes line breaks and "$", which nginx cannot escape.

@@ -29,9 +29,9 @@ func TestOnlyConnectionsOfOtherHostsCountAsForwarded(t *testing.T) {
 		defer server.Close()
 	}
 	c := state.New()
-	c.Hosts = c.Hosts.Put("own", state.Host{Name: "own", Address: "127.0.43.1"}).
-		Put("other", state.Host{Name: "other", Address: "127.0.43.2"}).
-		Put("lost", state.Host{Name: "lost", Address: "127.0.43.3", Lost: time.Now()})
+	c.Hosts = c.Hosts.Put("own", state.Host{Name: "own", Address: "127.0.43.1", Format: state.Format}).
+		Put("other", state.Host{Name: "other", Address: "127.0.43.2", Format: state.Format}).
+		Put("lost", state.Host{Name: "lost", Address: "127.0.43.3", Lost: time.Now(), Format: state.Format})
 	c.Instances = c.Instances.Put("web-1.1", state.Instance{Host: "own"})
 	for pid, want := range map[int]int{os.Getpid(): 1, 0: 0} {
 		k := agent.Container{Instance: "web-1.1", PID: pid, Port: l.Addr().(*net.TCPAddr).Port}

@@ -33,7 +33,7 @@ func TestDeployWaitsForStartup(t *testing.T) {
 				start := time.Now()
 				c := startingCluster{&ledger{c: state.New(), changed: make(chan struct{})}, start.Add(tc.connect)}
 				time.AfterFunc(tc.commit, func() {
-					if err := c.Propose(t.Context(), state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a"}, tc.cmd); err != nil {
+					if err := c.Propose(t.Context(), state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a", Format: state.Format}, tc.cmd); err != nil {
 						t.Error(err)
 					}
 				})

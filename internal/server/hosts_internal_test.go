@@ -17,7 +17,7 @@ func TestVoterThatTheQuorumNeedsCannotBeRemoved(t *testing.T) {
 	} {
 		v := view{Cluster: state.New()}
 		for word := range strings.FieldsSeq(hosts) {
-			h := state.Host{Name: strings.ToLower(word[:1]), Server: word}
+			h := state.Host{Name: strings.ToLower(word[:1]), Server: word, Format: state.Format}
 			if strings.HasSuffix(word, "!") {
 				h.Lost = time.Unix(1, 0)
 			}

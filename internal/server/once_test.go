@@ -11,7 +11,7 @@ import (
 
 func TestHostForOnce(t *testing.T) {
 	c := state.New()
-	for _, h := range []state.Host{{Name: "a", Format: 7}, {Name: "b", Format: 7}, {Name: "c", Format: 7}, {Name: "gone", Format: 7, Lost: time.Unix(1, 0)}, {Name: "old", Format: 6}} {
+	for _, h := range []state.Host{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "gone", Lost: time.Unix(1, 0)}} {
 		c.Hosts = c.Hosts.Put(h.Name, h)
 	}
 	c.Spec.Services = map[string]state.Service{
@@ -25,7 +25,7 @@ func TestHostForOnce(t *testing.T) {
 	for order, want := range map[string]string{
 		"web": "on c", "client": "on c", "tool": "on b", "db": "on a", "web a": "on a",
 		"db b": "the data of db is on a", "new": "has no data yet", "stranded": "host gone is lost", "picky": "no host is eligible",
-		"web old": "cannot run one-off containers", "web x": "not part of the cluster", "x": "not found",
+		"web x": "not part of the cluster", "x": "not found",
 	} {
 		service, host, _ := strings.Cut(order, " ")
 		got, err := hostForOnce(c, session.Once{Service: service, Host: host, Command: session.Command{Argv: []string{"sh"}}}, "b")

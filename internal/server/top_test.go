@@ -16,7 +16,7 @@ import (
 func TestTopMergesHostsAndNamesTheMissing(t *testing.T) {
 	b := apitest.Example()
 	for n, host := range []string{"one", "two", "old"} {
-		b.Must(state.RegisterHost{Name: host, Server: host, Address: fmt.Sprint("10.0.1.", n+1)})
+		b.Must(state.RegisterHost{Name: host, Server: host, Address: fmt.Sprint("10.0.1.", n+1), Format: state.Format})
 	}
 	for _, host := range []string{"one", "two"} {
 		for _, line := range []string{

@@ -135,8 +135,8 @@ func (s Spec) disablesBackupDefaults() bool {
 	return slices.ContainsFunc(s.BackedUp(), func(name string) bool { return s.BackupOf(name).disablesDefaults() })
 }
 
-// withSupportedBackups drops the keys that turn off the defaults of x-backup, as long as those are off anyway.
-func (c Cluster) withSupportedBackups(spec Spec) Spec {
+// WithSupportedBackups drops the keys that turn off the defaults of x-backup, as long as those are off anyway.
+func (c Cluster) WithSupportedBackups(spec Spec) Spec {
 	if c.Supports(stateformat.SafeDefaults) || !spec.disablesBackupDefaults() {
 		return spec
 	}

@@ -2,7 +2,6 @@ package state_test
 
 import (
 	"bytes"
-	"errors"
 	"strings"
 	"testing"
 
@@ -32,11 +31,8 @@ func TestFormat9NeverGetsWhatItWouldDrop(t *testing.T) {
 		}
 		apply(state.RegisterHost{Name: "a", Format: 9})
 		cmd := c.OmitKnown(state.SetSpec{Spec: spec, Base: 2, By: "a deploy"})
-		if err := c.CanPropose(cmd); errors.Is(err, state.ErrOlderHosts) != isNew {
-			t.Errorf("%s: proposing with an older host: %v", name, err)
-		}
 		entry, err := state.Encode(state.Proposal{Commands: []state.Command{cmd}})
-		if err != nil || bytes.HasPrefix(entry, []byte(`{"v":2,`)) != isNew {
+		if err != nil || !bytes.HasPrefix(entry, []byte(`{"v":2,`)) {
 			t.Errorf("%s: the entry starts with %.8s: %v", name, entry, err)
 		}
 

@@ -1,7 +1,6 @@
 package state_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/internal/state/statetest"
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -156,13 +154,6 @@ func TestOperatorsAreWarnedOfHoldsThatEndAutomatically(t *testing.T) {
 		if hold.Waits() != want {
 			t.Errorf("%s: Waits returns %t", hold, !want)
 		}
-	}
-}
-
-func TestAbsentFilesAreGivenUpOnlyIfAllHostsSupportIt(t *testing.T) {
-	c := statetest.With(statetest.New, hostFormat(stateformat.DataFacts-1))().Build()
-	if err := c.CanPropose(state.PruneNow{Service: "db", Absent: true}); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("got %v", err)
 	}
 }
 

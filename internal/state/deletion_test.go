@@ -206,16 +206,6 @@ func TestEveryKeepAppliesForAnotherDay(t *testing.T) {
 	})
 }
 
-func TestShorterKeepWaitsForOlderHosts(t *testing.T) {
-	p := newPruned(t, 8)
-	p.release(1)
-	p.commit(state.CorrectTime{By: 48 * time.Hour})
-	p.wants(holds{state.HeldByRetention: 4})
-	if p.Pruning.Len() > 0 {
-		t.Error("the state has a record that older hosts lack")
-	}
-}
-
 func TestPreDeployBackupLastsAsLongAsItsRevision(t *testing.T) {
 	p := newPruned(t, state.Format)
 	// The first attempt to deploy fails after its backup.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -30,14 +29,6 @@ func commitDomains(commit func(...state.Command), _ *state.Cluster) {
 		Remove: []string{"a.test"}, Forget: []string{"d.test"}, Held: 3, Error: "status 500",
 		Skipped: []state.SkippedDomain{{Name: "*.test", Reason: "wildcard"}}, SkippedCount: 1,
 	}, state.AcknowledgeDomains{})
-}
-
-func TestDomainsWaitForTheLastHost(t *testing.T) {
-	l, older := &log{Cluster: state.New(), now: epoch}, poolRegistration("a", "a")
-	older.Format = stateformat.Migrations - 1
-	if l.must(t, state.CreateCluster{ID: "c1"}, older); l.CanPropose(withDomains()) == nil {
-		t.Error("a host that would expose the list accepts x-ingress.domains")
-	}
 }
 
 func TestPreviewCannotTakeACustomersDomain(t *testing.T) {

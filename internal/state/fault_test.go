@@ -1,23 +1,6 @@
 package state
 
-import (
-	"errors"
-	"testing"
-
-	"github.com/supervisord/supervisord/internal/state/stateformat"
-)
-
-func TestFaultIsNotProposedToOlderHosts(t *testing.T) {
-	for format, want := range map[int]error{stateformat.Avoidance: ErrOlderHosts, stateformat.HostProofs: nil} {
-		c := New()
-		c.Hosts = c.Hosts.Put("a", Host{Name: "a", Format: format})
-		for _, cmd := range []Command{Fail{Fault: FaultNoImage}, AdvancePair{Step: StepError, Fault: FaultClone}} {
-			if err := c.CanPropose(cmd); !errors.Is(err, want) {
-				t.Errorf("%s in format %d: got %v, want %v", Kind(cmd), format, err, want)
-			}
-		}
-	}
-}
+import "testing"
 
 func TestFaultOfAPairDoesNotDependOnWording(t *testing.T) {
 	p := Pair{Standby: Standby{Host: "b"}}

@@ -98,7 +98,8 @@ func contentFormat(v reflect.Value) int {
 		}
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			if (!field.IsExported() && !field.Anonymous) || value.IsZero() {
+			isEmpty := value.IsZero() || ((value.Kind() == reflect.Slice || value.Kind() == reflect.Map) && value.Len() == 0)
+			if isEmpty || (!field.IsExported() && !field.Anonymous) {
 				continue
 			}
 			if since, err := strconv.Atoi(field.Tag.Get("since")); err == nil {

@@ -2,60 +2,67 @@ package state_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
-// A command is not proposed while any daemon could not apply it.
-func TestNewCommandsWaitForTheLastHostToBeUpgraded(t *testing.T) {
+func withFormat(t *testing.T, format int) *log {
 	l := founded(t)
-	old, now := state.Gone{ID: "web-1.4"}, state.ReportHealth{ID: "web-1.4", Unhealthy: "no answer"}
-	host := state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Version: "1.0"}
-	for _, tc := range []struct {
-		name   string
-		format int
-		want   string
+	l.apply(state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Version: "1.0", Format: format})
+	return l
+}
+
+// An older host would stop at a command that it does not support, and drop such a field.
+func TestNewCommandsAndFieldsWaitForTheLastHost(t *testing.T) {
+	spec := func(s state.Service) state.Spec { return state.Spec{Services: map[string]state.Service{"web": s}} }
+	edited := spec(state.Service{Container: state.Container{Mounts: []state.Mount{{}, {Edit: "1"}}}})
+	files := func(replaces []state.Fingerprint) state.Command {
+		return state.SetSpec{Spec: state.Spec{Inputs: &state.Inputs{Files: []state.InputFile{{Replaces: replaces}}}}}
+	}
+	for name, tc := range map[string]struct {
+		cmd   state.Command
+		needs int
 	}{
-		{"before the first upgrade", 0, "report_health: some hosts run a version that does not support this: a runs 1.0"},
-		{"afterwards", state.Format, ""},
-		{"a later one", state.Format + 1, ""},
+		"an old command":      {state.Gone{ID: "web-1.4"}, stateformat.Floor},
+		"an old field":        {state.SetSpec{Spec: spec(state.Service{Backup: &state.Backup{Engine: "postgres"}})}, stateformat.Floor},
+		"an empty list":       {files([]state.Fingerprint{}), stateformat.Floor},
+		"a command":           {state.ImportStorage{}, stateformat.SafeDefaults},
+		"a step":              {state.AdvancePair{Step: state.StepInspected}, stateformat.SafeDefaults},
+		"behind a pointer":    {state.SetSpec{Spec: spec(state.Service{Backup: &state.Backup{Unscheduled: true}})}, stateformat.SafeDefaults},
+		"a field":             {state.Fail{Exited: true}, stateformat.ExactDeploys},
+		"a list":              {files([]state.Fingerprint{state.FingerprintEmpty}), stateformat.ExactDeploys},
+		"in a canary":         {state.StartCanary{Spec: edited}, stateformat.ExactDeploys},
+		"in a side project":   {state.InProject{Project: "pr-1", Command: state.SetSpec{Spec: edited}}, stateformat.ExactDeploys},
+		"in a map of structs": {state.ConfirmRoutes{Files: map[string]state.FilesStatus{"a": {Link: state.ImageLink{Name: "a"}}}}, stateformat.ExactDeploys},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			host.Format = tc.format
-			l.apply(host)
-			if err := l.CanPropose(old); err != nil {
-				t.Errorf("a command that always was: %v", err)
-			}
-			err := l.CanPropose(now)
-			if (tc.want == "") != (err == nil) || (err != nil && (err.Error() != tc.want || !errors.Is(err, state.ErrOlderHosts))) {
-				t.Errorf("got %v, want %q", err, tc.want)
-			}
-		})
+		if err := withFormat(t, tc.needs).CanPropose(tc.cmd); err != nil {
+			t.Errorf("%s in format %d: %v", name, tc.needs, err)
+		}
+		err := withFormat(t, tc.needs-1).CanPropose(tc.cmd)
+		if !errors.Is(err, state.ErrOlderHosts) || !strings.HasSuffix(err.Error(), "a runs 1.0") {
+			t.Errorf("%s in format %d: got %v", name, tc.needs-1, err)
+		}
 	}
 }
 
-// An older host would drop the fields that it does not support.
-func TestASpecWithNewSettingsWaitsForTheLastHostToBeUpgraded(t *testing.T) {
-	l := founded(t)
-	l.apply(state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Version: "1.1", Format: 2})
-	with := func(c state.Container) state.Spec {
-		return state.Spec{Services: map[string]state.Service{"web": {Name: "web", Container: c}}}
-	}
-	if err := l.CanPropose(state.SetSpec{Spec: with(state.Container{Image: "a"})}); err != nil {
-		t.Errorf("a spec of old settings: %v", err)
-	}
-	for what, spec := range map[string]state.Spec{
-		"settings":  with(state.Container{Settings: state.Settings{Hostname: "app"}}),
-		"a mount":   with(state.Container{Mounts: []state.Mount{{SELinux: "z"}}}),
-		"a network": {Networks: map[string]state.Network{"default": {IPv6: true}}},
-	} {
-		if err := l.CanPropose(state.SetSpec{Spec: spec}); !errors.Is(err, state.ErrOlderHosts) {
-			t.Errorf("%s: got %v", what, err)
+func TestHostBelowTheFloorCanBeUpgradedOrRemoved(t *testing.T) {
+	l := withFormat(t, 0)
+	upgraded := state.RegisterHost{Name: "a", Format: state.Format}
+	for _, cmd := range []state.Command{upgraded, state.LoseHost{Name: "a"}, state.HostReturned{Name: "a"}, state.RemoveHost{Name: "a"}} {
+		if err := l.CanPropose(cmd); err != nil {
+			t.Error(err)
 		}
 	}
-	l.apply(state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Version: "1.2", Format: 3})
-	if err := l.CanPropose(state.SetSpec{Spec: with(state.Container{Files: []state.File{{Path: "/a"}}})}); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("a file: got %v", err)
+}
+
+func TestHostBelowTheFloorCannotRegister(t *testing.T) {
+	for format, rejected := range map[int]bool{0: true, stateformat.Floor - 1: true, stateformat.Floor: false} {
+		err := state.CheckRegistrations([]state.Command{state.Gone{}, state.RegisterHost{Name: "b", Format: format}})
+		if (err != nil) != rejected {
+			t.Errorf("format %d: %v", format, err)
+		}
 	}
 }

@@ -1,11 +1,9 @@
 package state_test
 
 import (
-	"testing"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 func withMigration(update state.Update, limits *state.RehearsalLimits) state.SetSpec {
@@ -23,17 +21,4 @@ func rehearseToken() state.Command {
 func commitMigrations(commit func(...state.Command), _ *state.Cluster) {
 	commit(state.CreateCluster{ID: "c1"}, poolRegistration("a", "a"), rehearseToken())
 	commit(withMigration(state.Update{LockWait: time.Second}, &state.RehearsalLimits{MaxLock: time.Second, MaxGrowth: 1, MayDrop: []string{}}))
-}
-
-func TestLimitsOfMigrationsWaitForTheLastHost(t *testing.T) {
-	l, older := &log{Cluster: state.New(), now: epoch}, poolRegistration("a", "a")
-	older.Format = stateformat.Migrations - 1
-	l.must(t, state.CreateCluster{ID: "c1"}, older)
-	for _, cmd := range []state.Command{
-		rehearseToken(), withMigration(state.Update{LockWait: time.Second}, nil), withMigration(state.Update{}, &state.RehearsalLimits{}),
-	} {
-		if l.CanPropose(cmd) == nil {
-			t.Errorf("a host that would drop fields accepts %+v", cmd)
-		}
-	}
 }

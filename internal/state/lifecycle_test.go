@@ -78,16 +78,3 @@ func TestKillIsReportedOnceAndNotAsCleanStop(t *testing.T) {
 		t.Errorf("events: %+v", events)
 	}
 }
-
-func TestJobTimeoutWaitsForAllHostsToUpgrade(t *testing.T) {
-	l := founded(t)
-	l.apply(state.RegisterHost{Name: "a", Format: 5})
-	cmd := jobSpec(1, "2")
-	if err := l.CanPropose(cmd); err != nil {
-		t.Fatal(err)
-	}
-	cmd.Spec.Services["migrate"].Job.Timeout = time.Minute
-	if err := l.CanPropose(cmd); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("got %v, want ErrOlderHosts", err)
-	}
-}

@@ -1,7 +1,6 @@
 package state_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -22,19 +21,6 @@ func TestKeptMachineCountsTowardMaxAndGetsNoInstance(t *testing.T) {
 	l.reject(state.RequestMachine{Rehearsal: true}, "supervisord hosts remove "+name)
 	l.reject(state.KeepMachine{Name: l.order()}, "not ordered for inspection")
 	l.reject(state.RequestMachine{}, "max of 2")
-}
-
-func TestChecksAndKeepWaitForTheLastHostToBeUpgraded(t *testing.T) {
-	l := newOlderPoolLog(t)
-	if err := l.CanPropose(state.RequestMachine{Rehearsal: true}); err != nil {
-		t.Error(err)
-	}
-	if err := l.CanPropose(state.RequestMachine{Rehearsal: true, Keep: true}); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("got %v", err)
-	}
-	if checks := state.MachineChecks(l.Cluster); len(checks) > 0 {
-		t.Errorf("an older host would have to take part in %q", checks)
-	}
 }
 
 // commitRehearsal commits a rehearsal that fails its second check, and keeps its machine.

@@ -70,19 +70,3 @@ func TestTheStatusPageHasASiteOfItsOwnOrAPath(t *testing.T) {
 		t.Error("there is a page that nobody asked for")
 	}
 }
-
-// A host on the previous version would drop the page and diverge.
-func TestAStatusPageWaitsForOlderHosts(t *testing.T) {
-	l := &log{Cluster: state.New(), now: epoch}
-	if err := errors.Join(l.apply(state.CreateCluster{ID: "c1"}, state.RegisterHost{Name: "a", Address: "127.0.0.1", Format: 3})...); err != nil {
-		t.Fatal(err)
-	}
-	spec := withStatusPage()
-	if err := l.CanPropose(state.SetSpec{Spec: spec}); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("%v", err)
-	}
-	spec.StatusPage = nil
-	if err := l.CanPropose(state.SetSpec{Spec: spec}); err != nil {
-		t.Error(err)
-	}
-}

@@ -283,14 +283,6 @@ func TestTheStandbyKeyReplacesTheInstance(t *testing.T) {
 	}
 }
 
-func TestStandbysWaitForOlderHosts(t *testing.T) {
-	l := founded(t)
-	l.apply(state.RegisterHost{Name: "a", Format: 7})
-	if err := l.CanPropose(pairSpec(1, true, "db")); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("with a host of format 7: %v", err)
-	}
-}
-
 func TestStandbyOutlivesAFailedMove(t *testing.T) {
 	l := newPair(t)
 	l.commit(state.BeginTask{Kind: state.TaskMove, Service: "db", Host: "c"})

@@ -23,7 +23,7 @@ import (
 func releasedLists() map[int]string {
 	return map[int]string{
 		17: "89ea83747694d4ac", 18: "0b24b09754e62a03", 19: "31cb2ee7d854ccb8",
-		20: "bfcb32990261f693", 21: "f7c6e35e8c899aff", 22: "6f8cb19bc24a1bb1", 23: "0b94e946bb963058",
+		20: "bfcb32990261f693", 21: "f7c6e35e8c899aff", 22: "6f8cb19bc24a1bb1", 23: "0b94e946bb963058", 24: "8f8d59b7794aea0b",
 	}
 }
 
@@ -52,9 +52,9 @@ func TestReleasedFormatsDoNotChange(t *testing.T) {
 
 func TestRequiredFormatFollowsNestedFields(t *testing.T) {
 	for line, want := range map[string]int{
-		"field lbconfig.Ingress.domains *lbconfig.Domains": stateformat.Migrations,
-		"field lbconfig.Ingress.port int":                  stateformat.Initial,
-		"command 04 correct_time state.CorrectTime":        stateformat.Files,
+		"field state.Mount.edit string":             stateformat.ExactDeploys,
+		"field lbconfig.Ingress.port int":           stateformat.Floor,
+		"command 04 correct_time state.CorrectTime": stateformat.Files,
 	} {
 		if got := requiredFormat(line); got != want {
 			t.Errorf("%s requires format %d, want %d", line, got, want)

@@ -83,14 +83,6 @@ func TestSwapKeepsEveryUserOfTheStorageStopped(t *testing.T) {
 	}
 }
 
-func TestBackupsOfFilesWaitForOlderHosts(t *testing.T) {
-	l := founded(t)
-	l.apply(state.RegisterHost{Name: "a", Address: "127.0.0.1", Format: 7})
-	if err := l.CanPropose(state.SetSpec{Spec: uploadsSpec()}); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("got %v, want ErrOlderHosts", err)
-	}
-}
-
 func TestUnprotectedStorageIsNamed(t *testing.T) {
 	spec := uploadsSpec()
 	change := func(name string, do func(*state.Service)) {

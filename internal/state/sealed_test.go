@@ -122,12 +122,3 @@ func TestStoredSealedStateOpens(t *testing.T) {
 		t.Errorf("revision 1 has %q, and the active one is %+v", f.Data, restored.Spec)
 	}
 }
-
-func TestSealingWaitsForTheLastHost(t *testing.T) {
-	c, _ := state.Apply(state.New(), 1, state.Proposal{Commands: []state.Command{state.RegisterHost{Name: "a", Format: 7}}})
-	for _, cmd := range []state.Command{state.SealedCommand{}, state.SetSpec{Spec: secretSpec("1")}} {
-		if err := c.CanPropose(cmd); !errors.Is(err, state.ErrOlderHosts) {
-			t.Errorf("%s: %v", state.Kind(cmd), err)
-		}
-	}
-}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/internal/state/statetest"
 )
 
@@ -156,7 +155,6 @@ func TestPermanentDrainWaitsForTheNextReceiver(t *testing.T) {
 	expect("no drain", "", func(s *scene) { s.C.Draining = false })
 	expect("a drain for a reboot", "", func(s *scene) { s.C.DrainedAt = s.Time })
 	expect("a round", "", at(state.MaintenanceDraining))
-	expect("an older host", "", func(s *scene) { s.B.Format = stateformat.Maintenance - 1 })
 	expect("a closed chain", "", func(s *scene) { s.Chain.Closed = s.Time })
 	expect("a chain in a directory", "", func(s *scene) { s.Chain.Copies[0].Target = "/backups" })
 	expect("another receiver", "", func(s *scene) { s.Chain.Receiver = "b" })

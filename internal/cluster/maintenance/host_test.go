@@ -13,7 +13,6 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/internal/state/statetest"
 )
 
@@ -115,7 +114,6 @@ func TestLeaveDelaysOnlyARebootThatMovesInstances(t *testing.T) {
 		expect("only the daemon stops", "", func(s *scene) { s.system.rebooting = false })
 		expect("no systemd", "", func(s *scene) { s.system.boot = "" })
 		expect("a pool host", "", func(s *scene) { s.Pooled("c") })
-		expect("an older host", "", func(s *scene) { s.B.Format = stateformat.Maintenance - 1 })
 		expect("a partition", "", partitioned)
 		expect("the state is behind", "has not arrived")
 		expect("an instance is left", "still runs", announced, drainC)

@@ -156,12 +156,3 @@ func TestMachineThatIsListedLateHasNotVanished(t *testing.T) {
 		f.expect(5*time.Minute, "requested", 1)
 	})
 }
-
-// The Raft log would reject KeepMachine, along with every other command of the same step.
-func TestMachineIsNotKeptOnceAnOlderHostHasJoined(t *testing.T) {
-	withPoolSince(t, 15, func(f *fixture) {
-		f.requestKept()
-		f.Must(f.t, state.RegisterHost{Name: "old", Server: "old", Format: 15})
-		f.expect(11*time.Minute, "", 0)
-	})
-}

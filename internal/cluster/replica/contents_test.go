@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/replica"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/raftstore"
 )
 
@@ -33,42 +32,38 @@ func (nullCipher) Seal(_ string, plain []byte, _ string) ([]byte, error)  { retu
 func (nullCipher) Open(_ string, sealed []byte, _ string) ([]byte, error) { return sealed, nil }
 
 func TestImageDeploysStoreFilesOnce(t *testing.T) {
-	// A host with format 9 needs every content in every entry.
-	for _, tc := range []struct{ format, deploys, least, most int }{
-		{9, 3, 3 << 20, 6 << 20}, {stateformat.Checkouts, 1000, 1 << 20, 5 << 20},
-	} {
-		r := replica.New()
-		r.UseKeys(replica.Keys{Cipher: nullCipher{}, Shared: func(context.Context) (string, error) { return "key", nil }})
-		log := &countingLog{replica: r}
-		p := replica.NewProposer(log, r)
-		if err := p.Propose(t.Context(), state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a", Server: "a", Format: tc.format}); err != nil {
+	const deploys, least, most = 1000, 1 << 20, 5 << 20
+	r := replica.New()
+	r.UseKeys(replica.Keys{Cipher: nullCipher{}, Shared: func(context.Context) (string, error) { return "key", nil }})
+	log := &countingLog{replica: r}
+	p := replica.NewProposer(log, r)
+	if err := p.Propose(t.Context(), state.CreateCluster{ID: "c"}, state.RegisterHost{Name: "a", Server: "a", Format: state.Format}); err != nil {
+		t.Fatal(err)
+	}
+	in := &state.Inputs{}
+	for n := range 4 {
+		name := fmt.Sprint(n)
+		in.Files = append(in.Files, state.InputFile{ID: name, BundleFile: state.BundleFile{Name: name, Data: bytes.Repeat([]byte(name), 256<<10)}})
+	}
+	for n := range deploys {
+		image := fmt.Sprint("app:", n)
+		web := state.Service{Name: "web", Hash: image, Container: state.Container{Image: image}}
+		spec := state.Spec{Hash: image, Inputs: in, Services: map[string]state.Service{"web": web}}
+		if err := p.Propose(t.Context(), state.SetSpec{Spec: spec, Base: uint64(n), By: "a test"}); err != nil {
 			t.Fatal(err)
 		}
-		in := &state.Inputs{}
-		for n := range 4 {
-			name := fmt.Sprint(n)
-			in.Files = append(in.Files, state.InputFile{ID: name, BundleFile: state.BundleFile{Name: name, Data: bytes.Repeat([]byte(name), 256<<10)}})
-		}
-		for n := range tc.deploys {
-			image := fmt.Sprint("app:", n)
-			web := state.Service{Name: "web", Hash: image, Container: state.Container{Image: image}}
-			spec := state.Spec{Hash: image, Inputs: in, Services: map[string]state.Service{"web": web}}
-			if err := p.Propose(t.Context(), state.SetSpec{Spec: spec, Base: uint64(n), By: "a test"}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		runtime.GC()
-		var memory runtime.MemStats
-		runtime.ReadMemStats(&memory)
-		t.Logf("format %d: %d deploys, %d KiB of entries, %d KiB of heap", tc.format, tc.deploys, log.size>>10, memory.HeapAlloc>>10)
-		if log.size < tc.least || log.size > tc.most {
-			t.Errorf("format %d: the entries have %d bytes, want %d to %d", tc.format, log.size, tc.least, tc.most)
-		}
-		c, _ := r.Current()
-		for _, spec := range c.RetainedSpecs() {
-			if data := spec.Inputs.Files[3].Data; !bytes.Equal(data, in.Files[3].Data) || &data[0] != &c.Spec.Inputs.Files[3].Data[0] {
-				t.Errorf("format %d: revision %d has other content, or a second copy", tc.format, spec.Revision)
-			}
+	}
+	runtime.GC()
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	t.Logf("%d deploys, %d KiB of entries, %d KiB of heap", deploys, log.size>>10, memory.HeapAlloc>>10)
+	if log.size < least || log.size > most {
+		t.Errorf("the entries have %d bytes, want %d to %d", log.size, least, most)
+	}
+	c, _ := r.Current()
+	for _, spec := range c.RetainedSpecs() {
+		if data := spec.Inputs.Files[3].Data; !bytes.Equal(data, in.Files[3].Data) || &data[0] != &c.Spec.Inputs.Files[3].Data[0] {
+			t.Errorf("revision %d has other content, or a second copy", spec.Revision)
 		}
 	}
 }

@@ -28,13 +28,13 @@ func (*recordingLog) Stats() raftstore.Stats { return raftstore.Stats{} }
 
 const secretSource = "password: marker"
 
-// sealingLog returns the log of a host with the given format after one deploy.
-func sealingLog(t *testing.T, format int) (*recordingLog, *seal.Ring) {
+// sealingLog returns the log of a host after one deploy.
+func sealingLog(t *testing.T) (*recordingLog, *seal.Ring) {
 	ring, log := seal.New(t.TempDir()), &recordingLog{replica: replica.New()}
 	id, err := ring.Make()
 	log.replica.UseKeys(replica.Keys{Cipher: ring, Shared: func(context.Context) (string, error) { return id, nil }})
 	p := replica.NewProposer(log, log.replica)
-	err = errors.Join(err, p.Propose(t.Context(), state.RegisterHost{Name: "a", Format: format}, state.SetSealKey{ID: id}),
+	err = errors.Join(err, p.Propose(t.Context(), state.RegisterHost{Name: "a", Format: state.Format}, state.SetSealKey{ID: id}),
 		p.Propose(t.Context(), state.SetSpec{Spec: state.Spec{Hash: "1", Source: secretSource}, By: "a deploy"}))
 	if err != nil {
 		t.Fatal(err)
@@ -54,19 +54,17 @@ func snapshotBytes(t *testing.T, r *replica.Replica) []byte {
 	return b.Bytes()
 }
 
-func TestSpecsAreSealedOnceAllHostsCanOpenThem(t *testing.T) {
-	for format, plain := range map[int]bool{7: true, 8: false} {
-		log, _ := sealingLog(t, format)
-		for _, stored := range [][]byte{log.entries[1].Data, snapshotBytes(t, log.replica)} {
-			if bytes.Contains(stored, []byte(secretSource)) != plain {
-				t.Errorf("format %d stores %s", format, stored)
-			}
+func TestSpecsAreSealed(t *testing.T) {
+	log, _ := sealingLog(t)
+	for _, stored := range [][]byte{log.entries[1].Data, snapshotBytes(t, log.replica)} {
+		if bytes.Contains(stored, []byte(secretSource)) {
+			t.Errorf("the secret is stored in %s", stored)
 		}
 	}
 }
 
 func TestFollowerFetchesTheKeyForLogAndSnapshot(t *testing.T) {
-	log, ring := sealingLog(t, state.Format)
+	log, ring := sealingLog(t)
 	for name, catchUp := range map[string]func(*replica.Replica) error{
 		"snapshot": func(r *replica.Replica) error { return r.Restore(bytes.NewReader(snapshotBytes(t, log.replica))) },
 		"log": func(r *replica.Replica) error {
@@ -100,7 +98,7 @@ func TestFollowerFetchesTheKeyForLogAndSnapshot(t *testing.T) {
 }
 
 func TestOlderHostCannotJoinSealedCluster(t *testing.T) {
-	log, _ := sealingLog(t, state.Format)
+	log, _ := sealingLog(t)
 	if err := replica.NewProposer(log, log.replica).Propose(t.Context(), state.RegisterHost{Name: "b", Format: 7}); !errors.Is(err, state.ErrRefused) {
 		t.Errorf("got %v, want a refusal", err)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/supervisord/supervisord/internal/data/failover"
 	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/internal/state/statetest"
 )
 
@@ -77,8 +76,6 @@ func standbyStarts(s *scene) { s.Standby.Phase = state.Starting }
 func standbyStops(s *scene) { s.Standby.Phase = state.Draining }
 
 func thirdHostLost(s *scene) { s.C.Lost = s.Time }
-
-func olderHost(s *scene) { s.C.Format = stateformat.Checkouts - 1 }
 
 func released(s *scene) {
 	s.Async()
@@ -219,7 +216,6 @@ func TestLimitsAreLoweredOnlyAfterTheStandbyHasReplayed(t *testing.T) {
 		s.NoStandby()
 		s.server.Slots = nil
 	})
-	expect("an older host", "", olderHost)
 }
 
 func TestReportsDoNotFloodTheRaftLog(t *testing.T) {

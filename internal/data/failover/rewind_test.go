@@ -18,7 +18,6 @@ func TestPrimaryBehindItsStandbyIsStopped(t *testing.T) {
 	expect("a write during the query", "", ahead, after(time.Second), write, flush)
 	expect("a crash", "", reached, write, flush)
 	expect("a new database", "", reached, func(s *scene) { s.server.System = "2" })
-	expect("an older host", "error: the primary is behind", ahead, after(time.Second), olderHost)
 }
 
 func TestDivergedStandbyIsNeverSynchronous(t *testing.T) {
@@ -38,5 +37,4 @@ func TestStandbyReportsItsPositionWhileThePrimaryIsAway(t *testing.T) {
 	expect("the primary is lost", "reached", primaryLost)
 	expect("it is disconnected", "reached", func(s *scene) { s.Pair.Standby.Streaming = false })
 	expect("it has just reported", "", primaryLost, after(time.Second))
-	expect("an older host", "", primaryLost, olderHost)
 }

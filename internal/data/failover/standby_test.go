@@ -99,7 +99,6 @@ func TestStandbyIsUnfitOnlyThroughItsOwnFault(t *testing.T) {
 		after(0)(s)
 		after(time.Hour)(s)
 	}
-	oldReport := func(s *scene) { s.Pair.Error = "the standby cannot take over: paused" }
 	expect("an idle primary", "", long)
 	expect("it does not connect", "fitness: it neither connects", apart, long)
 	expect("the primary starts", "", apart, primaryStarts, long)
@@ -107,12 +106,6 @@ func TestStandbyIsUnfitOnlyThroughItsOwnFault(t *testing.T) {
 	expect("it starts slowly", "", standbyStarts, unreachable, long)
 	expect("it stops", "", standbyStops, paused, after(0))
 	expect("it is already unfit", "", unreachable, long, func(s *scene) { s.Pair.Standby.Unfit = "paused" })
-	expect("it recovers among older hosts", "error:", olderHost, oldReport)
-	expect("another error among older hosts", "", olderHost, func(s *scene) { s.Pair.Error = "no space" })
-
-	if a := statetest.With(onStandby, olderHost, oldReport)().next(); a.Step.Reason != "" {
-		t.Errorf("the error is replaced with %q instead of being cleared", a.Step.Reason)
-	}
 }
 
 func TestStandbyRestartsOnlyIfThatRaisesItsLimits(t *testing.T) {
@@ -125,7 +118,6 @@ func TestStandbyRestartsOnlyIfThatRaisesItsLimits(t *testing.T) {
 		s.machine = failover.Machine{}
 	}
 	expect("too low", "restart:")
-	expect("an older host", "", olderHost)
 	expect("it stops", "", standbyStops)
 	expect("its command ignores the limits", "fitness: a limit", given)
 	expect("that is known", "", given, reported)

@@ -55,8 +55,8 @@ func TestUpgradeRepairsRewrittenTimes(t *testing.T) {
 	o := newOutage(t)
 	want, _ := o.c.FindBackup(o.backups["newest"])
 	o.commit(state.RegisterHost{Name: "b", Format: 12}, state.CorrectTime{By: -240 * time.Hour})
-	if r, err := o.audit(); err != nil || !r.Redated() {
-		t.Fatalf("with an older host, the record is %+v: %v", r, err)
+	if r, _ := o.c.FindBackup(o.backups["newest"]); !r.Redated() {
+		t.Fatalf("with an older host, the record is %+v", r)
 	}
 	o.commit(state.RegisterHost{Name: "b", Format: state.Format})
 	if r, err := o.audit(); err != nil || !r.Began.Equal(want.Began) || !r.Ended.Equal(want.Ended) {

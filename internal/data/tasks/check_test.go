@@ -74,8 +74,4 @@ func TestRestoreCheck(t *testing.T) {
 	if err := check(3); !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("a truncated backup: %v", err)
 	}
-	apply(state.RegisterHost{Name: "old", Address: "10.0.0.2", Format: 5})
-	if err := c.CanPropose(state.BeginTask{Kind: state.TaskRestore, To: state.RestoreCheck(3)}); !errors.Is(err, state.ErrOlderHosts) {
-		t.Errorf("with a host of format 5: %v", err)
-	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 type fixedText string
@@ -21,10 +20,9 @@ func (d fixedText) Dump(_ context.Context, to io.Writer) (backup.Content, error)
 	return backup.Content{Engine: "postgres", Databases: []backup.Database{{Name: "shop"}}}, err
 }
 
-// While hosts run a version that records no checksums, backups go without: they are
-// tested and restored after a comparison of their sizes. When the last host is
-// upgraded, new ones are recorded in full.
-func TestBackupsInAMixedClusterOfVersions(t *testing.T) {
+// Versions before stateformat.Operations recorded no checksums. Their backups are tested and restored after a
+// comparison of their sizes.
+func TestBackupsWithoutChecksums(t *testing.T) {
 	c, index := state.New(), uint64(0)
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	apply := func(cmds ...state.Command) {
@@ -40,11 +38,10 @@ func TestBackupsInAMixedClusterOfVersions(t *testing.T) {
 	apply(
 		state.CreateCluster{ID: "c"},
 		state.RegisterHost{Name: "new", Address: "10.0.0.1", Format: state.Format},
-		state.RegisterHost{Name: "old", Address: "10.0.0.2", Format: stateformat.Operations - 1},
 	)
 	apply(state.SetSpec{Spec: spec})
 	k := NewRunner(Options{Host: "new"})
-	take := func() state.BackupRecord {
+	take := func(checksums bool) state.BackupRecord {
 		t.Helper()
 		now = now.Add(time.Hour)
 		apply(state.BeginTask{Kind: state.TaskBackup, Service: "db", Host: "new"})
@@ -58,6 +55,9 @@ func TestBackupsInAMixedClusterOfVersions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if !checksums {
+			r.Proof, r.Databases = backup.Proof{}, nil
+		}
 		apply(state.FinishTask{ID: task.ID, Service: "db", Record: r})
 		known, _ := c.FindBackup(m.ID)
 		return known
@@ -68,14 +68,9 @@ func TestBackupsInAMixedClusterOfVersions(t *testing.T) {
 		return err
 	}
 
-	before := take()
-	if !before.Proof.IsZero() || len(before.Databases) > 0 {
-		t.Errorf("a host that is not upgraded does not know %+v", before)
-	}
-	apply(state.RegisterHost{Name: "old", Address: "10.0.0.2", Format: state.Format})
-	after := take()
+	before, after := take(false), take(true)
 	if after.Proof.IsZero() || len(after.Databases) != 1 {
-		t.Errorf("after the upgrade the record is %+v", after)
+		t.Errorf("the new record is %+v", after)
 	}
 	for _, r := range []state.BackupRecord{before, after} {
 		if err := errors.Join(find(r, state.TaskRestoreTest, false), find(r, state.TaskRestore, true)); err != nil {

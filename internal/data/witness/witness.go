@@ -78,8 +78,7 @@ func ArchivePlace(cluster, service string) backup.Place {
 const claimRetry = time.Second
 
 // Claim commits the ID of a backup that this host is about to write. It returns once this
-// host's state has the claim, and with it the records of all earlier backups. Until all hosts
-// support ledgers, it does nothing.
+// host's state has the claim, and with it the records of all earlier backups.
 func (w Witness) Claim(ctx context.Context, service, id string) error {
 	cmd := state.ClaimBackup{Service: service, ID: id, Host: w.Host, Machine: w.Machine}
 	done := func() bool { c, _ := w.Cluster.Current(); return cmd.In(c) }

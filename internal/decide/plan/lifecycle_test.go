@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 func plainWorker(hash string) state.Service {
@@ -66,7 +67,7 @@ func (w *world) wantPhase(id string, want state.Phase) {
 }
 
 func TestRollbackKeepsWorkerSupervised(t *testing.T) {
-	for _, format := range []int{5, state.Format} {
+	for _, format := range []int{stateformat.Floor, state.Format} {
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			w := newWorld(t)
 			w.must(state.RegisterHost{Name: "a", Address: "10.0.0.1", CPUs: 4, Memory: 8 << 30, Format: format})

@@ -19,7 +19,7 @@ func placed(services map[string]string, instances ...string) state.Cluster {
 	c.Spec.Services = map[string]state.Service{}
 	for n, name := range []string{"a", "b", "c"} {
 		ip := fmt.Sprintf("10.0.0.%d", n+1)
-		c.Hosts = c.Hosts.Put(name, state.Host{Name: name, Address: ip, Peer: ip + ":7946"})
+		c.Hosts = c.Hosts.Put(name, state.Host{Name: name, Address: ip, Peer: ip + ":7946", Format: state.Format})
 	}
 	for name, networks := range services {
 		s := state.Service{Name: name}

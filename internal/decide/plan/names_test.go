@@ -52,16 +52,8 @@ func TestBalanced(t *testing.T) {
 	}
 }
 
-func TestBalancedServiceIsLinkedAcrossHostsOnceAllAreUpgraded(t *testing.T) {
+func TestBalancedServiceIsLinkedAcrossHosts(t *testing.T) {
 	c := placed(map[string]string{"web": "front", "proxy": "front"}, "proxy a ready", "web a ready", "web b ready")
-	for _, name := range []string{"a", "b", "c"} {
-		if links := plan.Links(c)["a"]; len(links) > 0 {
-			t.Errorf("before %s is upgraded: %+v", name, links)
-		}
-		h, _ := c.Hosts.Get(name)
-		h.Format = 7
-		c.Hosts = c.Hosts.Put(name, h)
-	}
 	if links := plan.Links(c)["a"]; len(links) != 1 || !links[0].Shared || len(links[0].Instances) != 1 || links[0].Instances[0].Host != "b" {
 		t.Errorf("got %+v, want a shared link to the instance on b", links)
 	}

@@ -39,7 +39,6 @@ func TestOnlyAnIdleHealthyInstanceIsParked(t *testing.T) {
 	expect("unhealthy", "false", func(s *scene) { s.Web1.Unhealthy = "timeout" })
 	expect("its host is being drained", "false", func(s *scene) { s.C.Draining = true })
 	expect("a restart is waiting", "false", func(s *scene) { s.WebScale.Restart = &state.Restart{State: state.RestartRolling} })
-	expect("an older host", "false", func(s *scene) { s.B.Format = 1 })
 }
 
 func TestParkedInstanceIsUselessIfItMustNotServe(t *testing.T) {

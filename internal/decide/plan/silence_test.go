@@ -11,9 +11,9 @@ import (
 )
 
 // migratingOnLostHost returns a world in which host a is lost while it runs a job.
-func migratingOnLostHost(t *testing.T, job state.Service, format int) (w *world, run string) {
+func migratingOnLostHost(t *testing.T, job state.Service) (w *world, run string) {
 	w = empty(t)
-	w.must(state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: format})
+	w.must(state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: state.Format})
 	w.release(job)
 	if w.round(); job.Scheduled() {
 		w.now = w.now.Add(time.Hour)
@@ -33,7 +33,7 @@ const waitsForHost = "pending migrate: migrate-1 may still be running " +
 
 func TestMigrationWaitsForItsSilentHost(t *testing.T) {
 	for _, attempts := range []int{1, 3} {
-		w, run := migratingOnLostHost(t, migration("v1", attempts), state.Format)
+		w, run := migratingOnLostHost(t, migration("v1", attempts))
 		w.wants(w.round(), waitsForHost)
 		w.now = w.now.Add(20 * time.Minute)
 		w.wants(w.round(), "state.StallRollout", waitsForHost)
@@ -46,23 +46,16 @@ func TestMigrationWaitsForItsSilentHost(t *testing.T) {
 
 func TestRemovalOfHostCountsAsFailedRun(t *testing.T) {
 	for attempts, want := range map[int]string{1: "state.PauseRollout", 2: "place migrate-1 v1 on b"} {
-		w, _ := migratingOnLostHost(t, migration("v1", attempts), state.Format)
+		w, _ := migratingOnLostHost(t, migration("v1", attempts))
 		w.must(state.RemoveHost{Name: "a"})
 		w.wants(w.round(), want)
 	}
 }
 
-// A host of an earlier version fails the run when it applies the loss, so every host must.
-func TestRunFailsWithItsHostInMixedCluster(t *testing.T) {
-	w, _ := migratingOnLostHost(t, migration("v1", 1), 12)
-	w.wants(w.round(), "state.PauseRollout")
-	w.wants(w.round())
-}
-
 func TestScheduledRunOutlastsShortSilence(t *testing.T) {
 	report := migration("v1", 1)
 	report.Job.Schedule = "@hourly"
-	w, run := migratingOnLostHost(t, report, state.Format)
+	w, run := migratingOnLostHost(t, report)
 	fails := func() bool {
 		r := plan.Round(plan.View{Now: w.now, Cluster: w.Cluster, Contact: map[string]time.Time{"b": w.now}, Grace: plan.DefaultGrace})
 		return slices.ContainsFunc(r.Steps, func(s plan.Step) bool { return s.Command == state.Fail{ID: run, Reason: "its host a is lost"} })
@@ -128,7 +121,7 @@ func TestReturnedInstanceIsReusedOnlyIfNeeded(t *testing.T) {
 func TestScheduledRunWaitsWithItsData(t *testing.T) {
 	report := migration("v1", 1)
 	report.Job.Schedule, report.Stateful = "@hourly", true
-	w, _ := migratingOnLostHost(t, report, state.Format)
+	w, _ := migratingOnLostHost(t, report)
 	w.now = w.now.Add(10 * time.Minute)
 	r := plan.Round(plan.View{Now: w.now, Cluster: w.Cluster, Contact: map[string]time.Time{"b": w.now}, Grace: plan.DefaultGrace})
 	for _, s := range r.Steps {

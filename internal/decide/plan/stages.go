@@ -12,7 +12,7 @@ import (
 )
 
 // advanceStages moves each release and restart through its stages, as far as the state
-// allows. Until all hosts can record the stages, every round passes them from the start.
+// allows.
 func (r *round) advanceStages() {
 	var updating []state.Service
 	for _, name := range sortedNames(r.Cluster.Spec.Services) {

@@ -418,19 +418,14 @@ func TestReleaseFromBeforeStagesFinishes(t *testing.T) {
 	register := func(w *world, format int) {
 		w.must(state.RegisterHost{Name: "a", Address: "10.0.0.1", CPUs: 4, Memory: 8 << 30, Format: format})
 	}
-	for _, upgraded := range []bool{false, true} {
-		w := migrated(t, migration("v1", 1), app("v1"))
-		register(w, stateformat.Stages-1)
-		job := w.migrate(migration("v2", 1), app("v2"))
-		w.wantStage("web", "")
-		if upgraded {
-			register(w, stateformat.Stages)
-		}
-		w.wants(w.round(), awaitsMigration)
-		w.must(state.Complete{ID: job.ID})
-		w.converge()
-		w.wantRunning("web", "v2:2")
-	}
+	w := migrated(t, migration("v1", 1), app("v1"))
+	register(w, stateformat.Stages-1)
+	w.release(migration("v2", 1), app("v2"))
+	w.wantStage("web", "")
+	w.wants(w.round())
+	register(w, state.Format)
+	w.converge()
+	w.wantRunning("web", "v2:2")
 }
 
 func TestServiceThatWasOnceStatefulFailsOver(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 func TestLostReceiverIsAProblemWhileItsChainIsOpen(t *testing.T) {
 	c, now := state.New(), time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 	c.Spec.Services = map[string]state.Service{"db": {Name: "db", Backup: &state.Backup{Continuous: &state.Continuous{}}}}
-	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a"}).Put("b", state.Host{Name: "b", Lost: now.Add(-time.Hour)})
+	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Format: state.Format}).Put("b", state.Host{Name: "b", Lost: now.Add(-time.Hour), Format: state.Format})
 	c.Instances = c.Instances.Put("db-1.1", state.Instance{ID: "db-1.1", Service: "db", Host: "a", Phase: state.Ready})
 	second := state.Chain{Receiver: "a", Copies: []state.ChainCopy{{Target: "s3://b", Until: now}}, Bases: []state.BaseBackup{{Ended: now}}}
 	for closed, want := range map[time.Time]bool{{}: true, now: false} {

@@ -14,7 +14,8 @@ func TestInstancesOnAPublicAddressAreReported(t *testing.T) {
 	} {
 		c := state.New()
 		c.Spec.Services = map[string]state.Service{"web": {Name: "web", Ingress: &lbconfig.Ingress{}}}
-		c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Address: address})
+		c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Address: address, Format: state.Format})
+		c.Hosts = c.Hosts.Put("b", state.Host{Name: "b", Address: "10.0.0.2", Format: state.Format})
 		if got := Of(Find(View{Cluster: c, Connected: true}), "cluster"); len(got) != want || Worst(got) != state.SeverityInfo {
 			t.Errorf("%q: got %+v", address, got)
 		}

@@ -15,7 +15,7 @@ func TestOverloadNamesWhatIsHeld(t *testing.T) {
 	} {
 		o.Held, o.WaitSeconds = 40, 2
 		c := state.New()
-		c.Hosts = c.Hosts.Put("a", state.Host{Name: "a"})
+		c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Format: state.Format})
 		found := overloaded(View{Cluster: c, Host: "a", Facts: map[string]Facts{"a": {Overloads: map[string]Overload{"web": o}}}}, "web")
 		if len(found) != 1 || !strings.Contains(found[0].Summary, want) {
 			t.Errorf("got %+v, want %q", found, want)

@@ -26,7 +26,7 @@ func healthy() problems.View {
 		"db":  {Name: "db", Hash: "d1", Stateful: true, Backup: &state.Backup{Engine: "postgres", Schedule: "0 3 * * *", Verify: "0 4 * * 0"}},
 	}}
 	for _, name := range []string{"a", "b"} {
-		c.Hosts = c.Hosts.Put(name, state.Host{Name: name})
+		c.Hosts = c.Hosts.Put(name, state.Host{Name: name, Format: state.Format})
 	}
 	c.Scales = c.Scales.Put("web", state.Scale{Service: "web", Desired: 3}).Put("db", state.Scale{Service: "db", Desired: 1})
 	for n := 1; n <= 3; n++ {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 func job(name, image string, dependsOn ...string) state.Service {
@@ -129,9 +128,8 @@ func TestPlanSelectsAHost(t *testing.T) {
 
 func TestPlanRejects(t *testing.T) {
 	db, migrate := postgres("db", "postgres:15"), job("migrate", "migrate:1", "db")
-	noDumps, older := clusterOf(db, migrate), clusterOf(db, migrate)
+	noDumps := clusterOf(db, migrate)
 	noDumps.Backups = state.Table[state.BackupRecord]{}
-	older.Hosts = older.Hosts.Put("h1", state.Host{Name: "h1", Format: stateformat.Billing, Version: "0.16.0"})
 	for want, k := range map[string]struct {
 		c    state.Cluster
 		spec state.Spec
@@ -139,7 +137,6 @@ func TestPlanRejects(t *testing.T) {
 		"needs a PostgreSQL database":   {clusterOf(migrate), specOf(db, migrate)},
 		"nothing to rehearse":           {clusterOf(db), specOf(db)},
 		"backup now db":                 {noDumps, noDumps.Spec},
-		"h1 runs 0.16.0":                {older, older.Spec},
 		"cannot change the image of db": {clusterOf(db, migrate), specOf(postgres("db", "other"), migrate)},
 	} {
 		if _, _, err := Plan(k.c, k.spec, nil, true); err == nil || !strings.Contains(err.Error(), want) {

@@ -26,7 +26,7 @@ const (
 )
 
 // LogPrefix, followed by a grouping, is the name under which a host serves its Tally as one of
-// nginx's logs. An earlier version responds with an empty log.
+// nginx's logs.
 const LogPrefix = "top-"
 
 const (

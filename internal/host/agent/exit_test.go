@@ -6,7 +6,6 @@ import (
 
 	"github.com/supervisord/supervisord/internal/host/agent/agenttest"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 func TestOnlyACleanExitAfterAUsefulRunIsNoFailure(t *testing.T) {
@@ -14,20 +13,18 @@ func TestOnlyACleanExitAfterAUsefulRunIsNoFailure(t *testing.T) {
 	for name, tc := range map[string]struct {
 		service string
 		behaves agenttest.Behaviour
-		format  int
 		clean   bool
 	}{
-		"worker":          {"worker", agenttest.Behaviour{EndsAfter: useful}, state.Format, true},
-		"site":            {"web", agenttest.Behaviour{EndsAfter: useful}, state.Format, true},
-		"immediately":     {"worker", agenttest.Behaviour{EndsAfter: 2 * time.Second}, state.Format, false},
-		"with an error":   {"worker", agenttest.Behaviour{EndsAfter: useful, ExitCode: 1}, state.Format, false},
-		"out of memory":   {"worker", agenttest.Behaviour{EndsAfter: useful, OOM: true}, state.Format, false},
-		"never ready":     {"web", agenttest.Behaviour{EndsAfter: useful, AnswersAfter: time.Hour}, state.Format, false},
-		"an earlier host": {"worker", agenttest.Behaviour{EndsAfter: useful}, stateformat.Maintenance, false},
+		"worker":        {"worker", agenttest.Behaviour{EndsAfter: useful}, true},
+		"site":          {"web", agenttest.Behaviour{EndsAfter: useful}, true},
+		"immediately":   {"worker", agenttest.Behaviour{EndsAfter: 2 * time.Second}, false},
+		"with an error": {"worker", agenttest.Behaviour{EndsAfter: useful, ExitCode: 1}, false},
+		"out of memory": {"worker", agenttest.Behaviour{EndsAfter: useful, OOM: true}, false},
+		"never ready":   {"web", agenttest.Behaviour{EndsAfter: useful, AnswersAfter: time.Hour}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onHost(t, behaving(tc.behaves), agenttest.BalancerOptions{}, func(r *rig) {
-				r.state.must(t, state.RegisterHost{Name: "a", Address: "10.0.0.1", Format: tc.format})
+				r.state.must(t, state.RegisterHost{Name: "a", Address: "10.0.0.1", Format: state.Format})
 				id := r.place(tc.service, 1)
 				r.until(time.Minute, "gone", func() bool { return r.phase(id) == "" })
 				exits, failures := r.events(state.EventInstanceExited), r.events(state.EventInstanceFailed)

@@ -164,7 +164,7 @@ func world(t *testing.T) (*cluster, map[string]host) {
 	hosts := map[string]host{}
 	for n, name := range []string{"a", "b"} {
 		ip := fmt.Sprintf("10.255.7.%d", n+1)
-		c.state.Hosts = c.state.Hosts.Put(name, state.Host{Name: name, Server: name, Address: ip, Peer: ip + ":7946"})
+		c.state.Hosts = c.state.Hosts.Put(name, state.Host{Name: name, Server: name, Address: ip, Peer: ip + ":7946", Format: state.Format})
 		key, request, err := pki.NewRequest()
 		if err != nil {
 			t.Fatal(err)
@@ -223,7 +223,8 @@ func TestHostRunsOnlyNeededRelays(t *testing.T) {
 	c.put("web", "a", state.Ready)
 	c.put("web", "b", state.Assigned)
 	b.eventually("db on data")
-	a.eventually("gateway on data")
+	// The name of web is about to be balanced across both hosts.
+	a.eventually("gateway on data, web on data")
 	// A link of the state leads to the instance, by the address of its host.
 	// The relay may be replaced while the state settles, which removes its directory.
 	const want = `"gateway": "10.255.7.1:7947"`
@@ -232,11 +233,10 @@ func TestHostRunsOnlyNeededRelays(t *testing.T) {
 		return wait.Expect(err == nil && strings.Contains(string(text), want), "it is told %s, %v", text, err)
 	})
 
+	// With all instances on one host, no host needs a proxy or a gateway.
 	c.put("web", "b", state.Ready)
-
-	// With a local instance, the host needs no proxy and no host needs a
-	// gateway.
 	c.put("db", "b", state.Ready)
+	c.change(func(s *state.Cluster) { s.Instances = s.Instances.Delete("db-a").Delete("web-a") })
 	b.eventually("")
 	a.eventually("")
 	if left, err := os.ReadDir(b.engine.dir); err != nil || len(left) > 0 {
@@ -244,8 +244,9 @@ func TestHostRunsOnlyNeededRelays(t *testing.T) {
 	}
 
 	// A restarted daemon reuses an existing relay.
+	c.put("db", "a", state.Ready)
 	c.change(func(s *state.Cluster) { s.Instances = s.Instances.Delete("db-b") })
-	b.eventually("db on data")
+	b.eventually("db on data, gateway on data")
 	started := b.engine.started
 	stop()
 	again, end := context.WithTimeout(t.Context(), time.Second)

@@ -62,5 +62,5 @@ func TestBrokenProjectsDoNotAffectTheRelaysOfOthers(t *testing.T) {
 	}
 	defer run(t, hosts)()
 	hosts["b"].eventually("db on data, staging.db on staging_default")
-	hosts["a"].eventually("gateway on data+staging_default")
+	hosts["a"].eventually("gateway on data+staging_default, staging.web on staging_default, web on data")
 }

@@ -71,8 +71,6 @@ func balancedWorld(t *testing.T, open int64) map[string]host {
 		Name: "job", Container: state.Container{Networks: []state.Attachment{{Network: "data", Aliases: []string{"job"}}}},
 	}
 	for h := range c.state.Hosts.Values() {
-		h.Format = state.Format
-		c.state.Hosts = c.state.Hosts.Put(h.Name, h)
 		c.put("web", h.Name, state.Ready)
 	}
 	c.put("db", "a", state.Ready)

@@ -24,15 +24,15 @@ func TestPurgeIncludesTheDomainsOfCustomers(t *testing.T) {
 		c.Domains = c.Domains.Put(name, d)
 	}
 	for key, owner := range map[string]string{
-		"httpsapp.test/a": "web", "httpsshop.test/a": "web", "httpsshop.test:8443/a?b": "web", "httpsleft.test/a": "web",
-		"httpsblog.test/a": "blog", "httpsshop.test/b": "", "httpsother.test/a": "",
+		"https app.test /a": "web", "https shop.test /a": "web", "https shop.test:8443 /a?b": "web", "https left.test /a": "web",
+		"https blog.test /a": "blog", "https shop.test /b": "", "https other.test /a": "",
 	} {
 		for service := range c.Spec.Services {
 			dir := t.TempDir()
 			conf := filepath.Join(dir, "nginx.conf")
 			if err := errors.Join(
 				os.WriteFile(conf, fmt.Appendf(nil, "http {\nproxy_cache_path %s keys_zone=supervisord:1m;\n}\n", dir), 0o600),
-				os.WriteFile(filepath.Join(dir, fmt.Sprintf("%032x", 1)), []byte("\nKEY: "+key+"\n"), 0o600),
+				os.WriteFile(filepath.Join(dir, fmt.Sprintf("%032x", 1)), []byte("\nKEY: site "+service+" "+key+"\n"), 0o600),
 			); err != nil {
 				t.Fatal(err)
 			}

@@ -35,7 +35,7 @@ func newCluster() *cluster {
 	policy.Bands[autoscale.InFlight] = autoscale.UpTo(4)
 	k.c.Spec.Services = map[string]state.Service{"web": {Name: "web", Autoscale: policy, Ingress: &lbconfig.Ingress{}}}
 	for _, name := range []string{"a", "b", "c"} {
-		k.c.Hosts = k.c.Hosts.Put(name, state.Host{Name: name, Peer: name})
+		k.c.Hosts = k.c.Hosts.Put(name, state.Host{Name: name, Peer: name, Format: state.Format})
 		k.gauges[name] = NewGauge(GaugeOptions{Host: name, Cluster: k, Peers: k, Measure: k.measure, Log: slog.New(slog.DiscardHandler)})
 	}
 	for id, host := range map[string]string{"web-1": "b", "web-2": "c", "web-3": "c"} {

@@ -102,7 +102,7 @@ func (w *Waker) due() map[string]state.WakeService {
 		switch {
 		case c.ScalesForHeld(service, cmd.Held):
 		case c.Asleep(service):
-			// Hosts of an earlier version cannot apply a command with a count.
+			// The count matters only to a service that scales for held requests.
 			cmd.Held = 0
 			w.pending[service] = cmd
 		default:

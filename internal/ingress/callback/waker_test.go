@@ -13,7 +13,6 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/ingress/callback"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -144,18 +143,16 @@ func TestOnlyNginxNotifies(t *testing.T) {
 	})
 }
 
-func TestHeldRequestsAreReportedOnceEveryHostSupportsThat(t *testing.T) {
-	for format, held := range map[int]int{stateformat.HostPool: 0, stateformat.Maintenance: 6} {
-		synctest.Test(t, func(t *testing.T) {
-			h := newHost(t, true)
-			web := h.c.Spec.Services["web"]
-			web.Autoscale = &autoscale.Policy{Min: 1, Max: 4, Bands: autoscale.Bands{autoscale.InFlight: autoscale.UpTo(1)}}
-			h.c.Spec.Services["web"], h.c.Hosts = web, h.c.Hosts.Put("a", state.Host{Name: "a", Format: format})
-			h.activity = lbconfig.SiteActivity{Waiting: true, Held: 6}
-			h.Quiet(t.Context())
-			if synctest.Wait(); h.last != (state.WakeService{Service: "web", Why: "a request", Held: held}) {
-				t.Errorf("format %d: proposed %+v", format, h.last)
-			}
-		})
-	}
+func TestHeldRequestsAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, true)
+		web := h.c.Spec.Services["web"]
+		web.Autoscale = &autoscale.Policy{Min: 1, Max: 4, Bands: autoscale.Bands{autoscale.InFlight: autoscale.UpTo(1)}}
+		h.c.Spec.Services["web"], h.c.Hosts = web, h.c.Hosts.Put("a", state.Host{Name: "a", Format: state.Format})
+		h.activity = lbconfig.SiteActivity{Waiting: true, Held: 6}
+		h.Quiet(t.Context())
+		if synctest.Wait(); h.last != (state.WakeService{Service: "web", Why: "a request", Held: 6}) {
+			t.Errorf("proposed %+v", h.last)
+		}
+	})
 }

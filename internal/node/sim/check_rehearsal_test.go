@@ -14,11 +14,9 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/data/sandbox"
 	"github.com/supervisord/supervisord/internal/decide/rehearsal"
-	"github.com/supervisord/supervisord/internal/host/agent/agenttest"
 	"github.com/supervisord/supervisord/internal/node"
 	"github.com/supervisord/supervisord/internal/project/deploy"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // This file runs "deploy --rehearse" with the real packages rehearsal and sandbox. Its invariants are:
@@ -64,8 +62,6 @@ type rehearsalModel struct {
 	trials map[string]*trial
 	// applied is the set of the migrations that have ever run in production, by image.
 	applied map[string]bool
-	// outdated is the set of the hosts whose daemons have the previous state format.
-	outdated map[*simHost]bool
 }
 
 func (m *rehearsalModel) lock() (unlock func()) {
@@ -76,9 +72,9 @@ func (m *rehearsalModel) lock() (unlock func()) {
 func attachRehearsals(w *world) hooks {
 	m := &rehearsalModel{
 		w: w, daemons: map[*simHost]*sandboxDaemon{}, scratches: map[string]*scratch{}, trials: map[string]*trial{},
-		applied: map[string]bool{}, outdated: map[*simHost]bool{},
+		applied: map[string]bool{},
 	}
-	actions := map[string]func(step){"rehearse": m.rehearse, "downgrade": m.downgrade}
+	actions := map[string]func(step){"rehearse": m.rehearse}
 	for name := range w.actions {
 		actions[midRehearsal+name] = func(st step) { m.intrude(name, st) }
 	}
@@ -89,10 +85,6 @@ func (m *rehearsalModel) parts(h *simHost, p *node.Parts) {
 	defer m.lock()()
 	daemon := &sandboxDaemon{m: m, host: h}
 	m.daemons[h], p.Tasks.Containers = daemon, sweptScratches{p.Tasks.Containers, daemon}
-	if m.outdated[h] {
-		p.Self.Format = stateformat.Migrations - 1
-		return
-	}
 	daemon.sandbox = sandbox.NewHost(sandbox.Options{
 		Containers: daemon, Log: slog.New(slog.DiscardHandler),
 		Connect: func(_ context.Context, id string, _ state.Service) sandbox.Server { return copyServer{m, id} },
@@ -129,15 +121,6 @@ func (m *rehearsalModel) trialOf(o rehearsal.Order) *trial {
 		}
 	}
 	panic(fmt.Sprintf("the order for %s lacks the migration that is rehearsed", o.Database.Name))
-}
-
-// downgrade restarts the daemon that has the database's data with the previous state format.
-func (m *rehearsalModel) downgrade(step) {
-	h := m.w.data.homeOf("db").simHost
-	unlock := m.lock()
-	m.outdated[h] = true
-	unlock()
-	m.w.disturbHost(h, time.Second, func() { h.end(agenttest.ErrKilled) }, h.start)
 }
 
 // rehearse mirrors migrationBackend.RehearseMigrations. If st.lasts is not 0, the operator interrupts the command after that time.

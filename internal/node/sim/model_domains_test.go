@@ -64,7 +64,7 @@ type domainModel struct {
 	// orders lists the times at which the CA heard of a name, and ordering counts its open orders.
 	orders   []time.Time
 	ordering int
-	// outdated is the host with the previous state format, or nil.
+	// outdated is the host with the oldest state format that can share the cluster, or nil.
 	outdated *simHost
 	domainFacts
 }
@@ -164,14 +164,11 @@ func (m *domainModel) isOutdated(h *simHost) (outdated bool) {
 
 func (m *domainModel) parts(h *simHost, p *node.Parts) {
 	if m.isOutdated(h) {
-		p.Self.Format = stateformat.Migrations - 1
+		p.Self.Format = stateformat.Floor
 	}
 }
 
 func (m *domainModel) assembled(h *simHost, n *node.Node) []func(context.Context) error {
-	if m.isOutdated(h) {
-		return nil
-	}
 	outside := domainHost{m, h, n}
 	k := customers.Keeper{Cluster: n.Cluster, Network: outside, CA: outside, Log: slog.New(slog.DiscardHandler)}
 	return []func(context.Context) error{func(ctx context.Context) error { return n.Log.WhileLeader(ctx, k.Lead) }}

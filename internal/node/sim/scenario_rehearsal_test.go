@@ -126,7 +126,6 @@ func rehearsalCases() map[string]rehearsalCase {
 		"full disk":         of(inTurn(3, db, backUp, try, mid("fill-disk", 5*time.Second)), "no space left"),
 		"wrong clock": of(inTurn(1, alone, backUp, step{action: "boot-with-clocks", n: -86400, lasts: 40 * time.Second},
 			but(backUp, func(st *step) { st.after = 10 * time.Second }), soon(try)), passed),
-		"previous format": of(inTurn(3, db, backUp, step{action: "downgrade"}, try), "cannot rehearse migrations"),
 	}
 }
 

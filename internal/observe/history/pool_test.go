@@ -28,7 +28,7 @@ func TestPoolHostIsRecordedOnce(t *testing.T) {
 	c.Pool.Serial, c.Machines = 1, c.Machines.Put("pool", state.Machine{Name: "pool"})
 	recorders := map[string]*history.Recorder{}
 	for _, name := range []string{"a", "b", "pool"} {
-		c.Hosts = c.Hosts.Put(name, state.Host{Name: name, Peer: name})
+		c.Hosts = c.Hosts.Put(name, state.Host{Name: name, Peer: name, Format: state.Format})
 		recorders[name] = history.NewRecorder(history.RecorderOptions{
 			Dir: t.TempDir(), Host: name, Cluster: c, Log: slog.New(slog.DiscardHandler),
 			Machine: func() exchange.Machine { return exchange.Machine{} },

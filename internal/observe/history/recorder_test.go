@@ -52,7 +52,7 @@ func (s share) Replay(ctx context.Context, _ string, q exchange.DecidedQuery) (e
 // service's data is the sum.
 func TestRecordingsOfHostsAreSummed(t *testing.T) {
 	cluster := apitest.Example()
-	cluster.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", Peer: "10.0.0.2:9373", CPUs: 8, Memory: 16 << 30})
+	cluster.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", Peer: "10.0.0.2:9373", CPUs: 8, Memory: 16 << 30, Format: state.Format})
 	c, _ := cluster.Current()
 	var ids []string
 	for i := range c.Replicas("backend") {

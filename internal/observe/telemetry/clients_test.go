@@ -159,7 +159,7 @@ func TestMissingRequestMetricsAreDetected(t *testing.T) {
 }
 
 func TestReleaseOfHeldRequestsIsNoSurge(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	web := r.c.Spec.Services["web"]
 	web.Ingress = &lbconfig.Ingress{Hosts: []string{"_"}, Port: 80}
 	var k clients

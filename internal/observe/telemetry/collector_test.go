@@ -31,7 +31,7 @@ func TestClockSkewDoesNotShiftSamples(t *testing.T) {
 			if got := k.Measured().Skew["b"]; got != off {
 				t.Errorf("its clock counts as %s ahead, it is %s", got, off)
 			}
-			c, _ := state.Apply(state.New(), 1, state.Proposal{At: now, Commands: []state.Command{state.RegisterHost{Name: "b", Address: "b"}}})
+			c, _ := state.Apply(state.New(), 1, state.Proposal{At: now, Commands: []state.Command{state.RegisterHost{Name: "b", Address: "b", Format: state.Format}}})
 			if got := k.contacts(c)["b"]; !got.Equal(now) {
 				t.Errorf("it was last heard of at %s, want %s", got, now)
 			}
@@ -55,7 +55,7 @@ func TestClockSkewDoesNotShiftSamples(t *testing.T) {
 func TestRejoinedHostIsNotConsideredSilent(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	k := NewCollector(func() time.Time { return now })
-	here := state.Proposal{At: now, Commands: []state.Command{state.RegisterHost{Name: "b", Address: "b"}}}
+	here := state.Proposal{At: now, Commands: []state.Command{state.RegisterHost{Name: "b", Address: "b", Format: state.Format}}}
 	with, _ := state.Apply(state.New(), 1, here)
 	k.contacts(with)
 	now = now.Add(time.Minute)
@@ -79,7 +79,7 @@ func TestNewLeaderDetectsSlowStartingServices(t *testing.T) {
 			}
 		}
 		web := state.Service{Name: "web", Hash: "1", Autoscale: &autoscale.Policy{Min: 1, Max: 4}, Container: state.Container{Image: "a"}}
-		apply(state.RegisterHost{Name: "a", Server: "a"}, state.SetSpec{Spec: state.Spec{Hash: "1", Services: map[string]state.Service{"web": web}}})
+		apply(state.RegisterHost{Name: "a", Server: "a", Format: state.Format}, state.SetSpec{Spec: state.Spec{Hash: "1", Services: map[string]state.Service{"web": web}}})
 		apply(state.Place{Service: "web", Slot: 1, Host: "a", Revision: "1"})
 		id := state.InstanceID("web", 1, c.Index)
 		now = now.Add(took)

@@ -17,7 +17,7 @@ func TestPoolsGrowBetweenSamples(t *testing.T) {
 		"a surge":        {inFlight: 60, each: 10},
 		"another client": {inFlight: 2, each: 2, other: 16},
 	} {
-		r := newScalingRig(t, state.Format)
+		r := newScalingRig(t)
 		r.bound(r.pools(2))
 		c := r.c
 		c.Instances = c.Instances.Put("db-1.1", state.Instance{ID: "db-1.1", Name: "db-1", Service: "db", Host: "a", Phase: state.Ready})
@@ -34,7 +34,7 @@ func TestPoolsGrowBetweenSamples(t *testing.T) {
 }
 
 func TestExhaustedDatabaseUndoesScaleOuts(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	small := r.pools(1)
 	r.run(30, 1, small)
 	if got := r.scale("api").Desired; got < 8 {
@@ -52,7 +52,7 @@ func TestExhaustedDatabaseUndoesScaleOuts(t *testing.T) {
 }
 
 func TestOutsideClientRemovesNoInstance(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	r.run(4, 1, r.pools(1))
 	before := r.scale("api").Desired
 	full := r.pools(1)

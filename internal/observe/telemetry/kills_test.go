@@ -10,7 +10,7 @@ import (
 )
 
 func TestKillsAddInstancesOnceAndIdleMemoryKeepsNone(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	policy := autoscale.Policy{Min: 2, Max: 20, Bands: autoscale.Bands{autoscale.Memory: {Above: 0.8, Below: 0.5}}}.WithDefaults()
 	web := r.c.Spec.Services["web"]
 	web.Autoscale = &policy

@@ -13,7 +13,7 @@ import (
 func TestASiteIsQuietOnlyIfEveryHostReportsIt(t *testing.T) {
 	began := time.Unix(1e9, 0)
 	now, c := began, state.New()
-	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a"}).Put("b", state.Host{Name: "b"})
+	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Format: state.Format}).Put("b", state.Host{Name: "b", Format: state.Format})
 	k := NewCollector(func() time.Time { return now })
 	report := func(host string, quiet map[string]time.Duration) map[string]time.Time {
 		k.Report(exchange.Report{Host: host, At: now, Facts: problems.Facts{Quiet: quiet}})

@@ -65,7 +65,7 @@ func TestFailedHostExcusesMissingResponses(t *testing.T) {
 	k := NewCollector(func() time.Time { return now })
 	traffic := map[string]accesslog.Counts{}
 	for _, host := range []string{"working", "silent", "without-docker"} {
-		c.Hosts = c.Hosts.Put(host, state.Host{Name: host})
+		c.Hosts = c.Hosts.Put(host, state.Host{Name: host, Format: state.Format})
 		c.Instances = c.Instances.Put(host, state.Instance{ID: host, Service: host, Host: host})
 		traffic[host] = accesslog.Counts{Requests: 5, Errors: 5, Unanswered: 5}
 		k.Report(exchange.Report{Host: host, At: now})

@@ -13,7 +13,6 @@ import (
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
 
@@ -28,10 +27,10 @@ type scalingRig struct {
 	memory float64
 }
 
-func newScalingRig(t *testing.T, format int) *scalingRig {
+func newScalingRig(t *testing.T) *scalingRig {
 	r := &scalingRig{t: t, now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), c: state.New()}
 	r.k = NewCollector(func() time.Time { return r.now })
-	r.apply(state.RegisterHost{Name: "a", Address: "10.0.0.1", CPUs: 64, Memory: 64 << 30, Format: format})
+	r.apply(state.RegisterHost{Name: "a", Address: "10.0.0.1", CPUs: 64, Memory: 64 << 30, Format: state.Format})
 	r.deploy("1")
 	r.run(10, 0.1)
 	return r
@@ -87,7 +86,7 @@ func (r *scalingRig) scale(service string) state.Scale {
 }
 
 func TestCapacitySurvivesElectionsAndDeploys(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	r.k.learned["web"] = learned{Capacity: state.Capacity{Estimate: autoscale.Estimate{Cores: 0.3}, Revision: "1"}}
 	r.run(1, 0.1)
 	r.k.Reset()
@@ -105,17 +104,8 @@ func TestCapacitySurvivesElectionsAndDeploys(t *testing.T) {
 	}
 }
 
-func TestScalingCommitsNothingThatOlderHostsWouldDrop(t *testing.T) {
-	r := newScalingRig(t, stateformat.Checkouts)
-	r.k.learned["web"] = learned{Capacity: state.Capacity{Estimate: autoscale.Estimate{Cores: 0.3}, Revision: "1"}}
-	r.run(10, 0.3)
-	if s := r.scale("web"); s.Desired == 2 || s.Capacity != (state.Capacity{}) || s.Decision.Basis != (autoscale.Basis{}) {
-		t.Errorf("got %+v", s)
-	}
-}
-
 func TestServicesShareTheConnectionsOfADatabase(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	db := exchange.Database{Name: "db", Instance: "db-1", Host: "a", At: r.now, Connections: 42, MaxConnections: 100}
 	for i := range r.c.Instances.Values() {
 		db.Clients = append(db.Clients, exchange.DatabaseClient{Service: i.Service, Instance: i.Name, Connections: 10})
@@ -137,7 +127,7 @@ func TestServicesShareTheConnectionsOfADatabase(t *testing.T) {
 }
 
 func TestAttributionOfRelayedConnections(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	relay := exchange.DatabaseClient{OtherHosts: true, Connections: 20}
 	for name, tc := range map[string]struct {
 		client exchange.DatabaseClient
@@ -157,7 +147,7 @@ func TestAttributionOfRelayedConnections(t *testing.T) {
 }
 
 func TestQueueIsCountedForEveryReport(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	o := NewObserver(Options{InFlight: func(bool) (map[string]int, error) { return nil, nil }})
 	for i := range r.c.Replicas("web") {
 		o.waiting, o.counted = map[string]int{i.ID: 1}, r.now
@@ -189,7 +179,7 @@ func (r *scalingRig) bound(databases ...exchange.Database) int {
 }
 
 func TestIdlePoolsCountWithTheirRecentPeak(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	if full, idle := r.bound(r.pools(10)), r.bound(r.pools(1)); full != 5 || idle != 5 {
 		t.Errorf("%d instances fit with full pools, and %d with idle pools", full, idle)
 	}
@@ -200,7 +190,7 @@ func TestIdlePoolsCountWithTheirRecentPeak(t *testing.T) {
 }
 
 func TestCanaryCountsAgainstConnections(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	r.bound(r.pools(10))
 	v, _ := r.k.View(r.c)
 	canary := state.Instance{ID: "web-9.1", Service: "web", Host: "a", Role: state.RoleCanary, Phase: state.Ready}
@@ -216,7 +206,7 @@ func (r *scalingRig) ClockAhead() time.Duration                 { return 0 }
 
 // An exhausted database cannot be queried, so the new leader would get no sample of its own.
 func TestNewLeaderRecallsConnections(t *testing.T) {
-	r := newScalingRig(t, state.Format)
+	r := newScalingRig(t)
 	o := NewObserver(Options{Host: "a", Cluster: r, Send: r.k.Report})
 	o.Measure = func(context.Context, time.Time) ([]autoscale.Sample, error) { return nil, nil }
 	for _, db := range []exchange.Database{r.pools(10), {Name: "db", Instance: "db-1", Error: "too many clients"}} {

@@ -21,7 +21,7 @@ type pair struct {
 func newPair() *pair {
 	p, policy := &pair{cluster: state.New(), now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}, autoscale.Policy{Min: 1, Max: 2}.WithDefaults()
 	p.cluster.Spec.Services = map[string]state.Service{"web": {Name: "web", Autoscale: &policy}}
-	p.cluster.Hosts = p.cluster.Hosts.Put("a", state.Host{Name: "a"}).Put("b", state.Host{Name: "b"})
+	p.cluster.Hosts = p.cluster.Hosts.Put("a", state.Host{Name: "a", Format: state.Format}).Put("b", state.Host{Name: "b", Format: state.Format})
 	return p
 }
 

@@ -54,8 +54,7 @@ type Releases struct {
 	Host    string
 	Cluster Cluster
 	File    File
-	// Projects resolves deploys in place of File once all hosts support format 8. It may
-	// be nil.
+	// Projects resolves deploys in place of File. It may be nil.
 	Projects Projects
 	Images   Fetcher
 	// Pin resolves the image names of a new revision to fixed images; see Pins.

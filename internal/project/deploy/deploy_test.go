@@ -16,7 +16,6 @@ import (
 	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/project/deploy"
 	"github.com/supervisord/supervisord/internal/state"
-	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // deployer returns Releases for one host that has the given images.
@@ -260,25 +259,5 @@ func TestSilentHostDoesNotPreventARollback(t *testing.T) {
 	r.Ping = func(context.Context, string) error { return context.DeadlineExceeded }
 	if err := r.Reachable(t.Context(), 1); err != nil {
 		t.Errorf("with a silent host: %v", err)
-	}
-}
-
-func TestWrittenDefaultThresholdsDeployDuringAnUpgrade(t *testing.T) {
-	const text = `services:
-  web:
-    image: web:1
-    x-autoscale: {min: 1, max: 4, cpu: {scale_out_above: 80%, scale_in_below: 50%}}
-`
-	r, _ := deployer(t, "web:1")
-	k := replicatest.New(t)
-	r.Cluster = k
-	for _, format := range []int{stateformat.Checkouts, state.Format} {
-		k.Must(t, state.RegisterHost{Name: "a", CPUs: 4, Memory: 8 << 30, Format: format})
-		_, warnings := deployText(t, r, exchange.Deploy{Text: text})
-		c, _ := k.Current()
-		older, policy := format < state.Format, c.Spec.Services["web"].Autoscale
-		if policy.Automatic() != older || strings.Contains(warnings, "web is sized automatically") != older {
-			t.Errorf("format %d: %+v, with warnings %q", format, policy, warnings)
-		}
 	}
 }

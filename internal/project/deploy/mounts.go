@@ -20,7 +20,7 @@ const surveyTimeout = 20 * time.Second
 
 // compareMounts returns an error if spec would replace a serving instance with one that has an empty directory
 // in place of the project's files. It warns if a mount that is not part of the revision differs
-// between the client and the hosts. b may be nil. Until all hosts can store directories, it only warns.
+// between the client and the hosts. b may be nil.
 func (r *Releases) compareMounts(ctx context.Context, c state.Cluster, spec state.Spec, b *state.Bundle) ([]string, error) {
 	if r.Survey == nil || spec.Inputs == nil || len(spec.Inputs.Unstored) == 0 {
 		return nil, nil

@@ -80,8 +80,7 @@ func (r *Releases) pinnedSpec(ctx context.Context, c state.Cluster, d exchange.D
 	if spec, err = r.pin(ctx, c, spec, d); err != nil {
 		return spec, warnings, err
 	}
-	spec, unsupported := c.WithSupportedScaling(withStayingServices(c, spec, d))
-	warnings = append(warnings, unsupported...)
+	spec = c.WithSupportedBackups(withStayingServices(c, spec, d))
 	if r.Unapplied != nil {
 		warnings = append(warnings, r.Unapplied(ctx, spec)...)
 	}

@@ -43,7 +43,7 @@ func TestOnlyProductionFetchesImagesUnderItsTags(t *testing.T) {
 			{target: state.DeployTarget{Project: "pr-1", Restricted: true}},
 		} {
 			c := state.Cluster{Spec: specWith("", state.Container{Named: "acme/web:1", Image: production})}
-			c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Platform: "linux/amd64"})
+			c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Platform: "linux/amd64", Format: state.Format})
 			c = c.In(r.target.Project)
 			r.Names = noTags{}
 			r.Pin = Pins{Names: r.Names}.Pin
@@ -89,7 +89,7 @@ func TestProductionsTagOnAnotherHostDoesNotDowngradeStaging(t *testing.T) {
 	staged := state.NamedImage{Pin: state.Pin{Image: "web:1-bbbbbbbbbbbb"}, Created: old.Created.Add(time.Hour)}
 	k := state.Container{Named: "web:1", Image: old.Pin.Image}
 	c := state.Cluster{Spec: specWith("", k)}
-	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a"}).Put("b", state.Host{Name: "b"})
+	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", Format: state.Format}).Put("b", state.Host{Name: "b", Format: state.Format})
 	// Staging retains the old image too.
 	c.Projects = c.Projects.Put("staging", state.Project{Name: "staging", Spec: specWith("staging", k)})
 	p := Pins{Names: localTags{staged.Pin.Image: staged, "web:1": old}}

@@ -14,7 +14,7 @@ import (
 const surveyTimeout = 20 * time.Second
 
 // storesDirectory returns the function that decides whether a directory may become part of the next
-// revision, or nil if none may. b may be nil.
+// revision. b may be nil.
 //
 // Storing a directory replaces the hosts' copies and the containers that mount it. So a directory that
 // containers mount from the hosts stays there, unless a client overwrites it or no host has files in it.

@@ -1,7 +1,6 @@
 package resolve_test
 
 import (
-	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -11,19 +10,18 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// withFormat9 returns a host at revision 1 in a cluster with a host named old that has format 9.
-func withFormat9(t *testing.T, files map[string]string, old directory) *host {
-	k := replicatest.New(t, "a")
-	k.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: 9})
+// withHostsDirectory returns a host whose revision has inputs but mounts the hosts' own directories, as the revisions
+// of format 9 do. The cluster has a second host named old.
+func withHostsDirectory(t *testing.T, files map[string]string, old directory) *host {
+	k := replicatest.New(t, "a", "old")
 	a := newHost(t, k, "a", files)
 	a.peers = map[string]directory{"old": old}
-	a.start().revision(1)
-	k.Must(t, state.FinishRollout{Revision: 1})
+	a.upgrade()
+	if spec, _ := a.deploy(newDirectory(t, files).request()); spec.Revision > 1 {
+		k.Must(t, state.FinishRollout{Revision: spec.Revision})
+	}
+	a.wantDirect(true)
 	return a
-}
-
-func (h *host) upgradeOld() {
-	h.cluster.Must(h.t, state.RegisterHost{Name: "old", Server: "old", Format: state.Format})
 }
 
 func overwriting(d exchange.Deploy, names ...string) exchange.Deploy {
@@ -38,38 +36,15 @@ func (h *host) wantDirect(want bool) {
 	}
 }
 
-func TestFormat9ClusterWorksAsBefore(t *testing.T) {
-	t.Parallel()
-	const file = `{name: shop, services: {web: {image: app, env_file: web.env, volumes: ["./conf.d:/conf:ro"]}}}`
-	a := withFormat9(t, map[string]string{composeFile: file, "web.env": "KEY=host\n"}, newDirectory(t, nil))
-	client := newDirectory(t, map[string]string{composeFile: file, "web.env": "KEY=client\n", "conf.d/a": "1", "users": "u:hash\n"})
-	spec, warnings := a.deploy(overwriting(client.request(), "conf.d"))
-	wantVariable(t, spec, "web", "KEY=client")
-	wantText(t, warnings, "conf.d is not part of the revision")
-	a.wantDirect(true)
-	c, _ := a.cluster.Current()
-	if err := c.CanPropose(state.SetSpec{Spec: spec}); err != nil {
-		t.Error(err)
-	}
-	ingress := `x-ingress: {hosts: [_], port: 80, basic_auth: users}, image:`
-	client.write(composeFile, strings.Replace(file, "image:", ingress, 1))
-	d := client.request()
-	spec, _, err := a.project.Resolve(t.Context(), c, []byte(d.Text), d.Project)
-	if must(t, err); !errors.Is(c.CanPropose(state.SetSpec{Spec: spec}), state.ErrOlderHosts) {
-		t.Error("the older host would get a site without its users")
-	}
-}
-
 func TestMountedDirectoryIsConvertedOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{composeFile: confFile, "conf.d/key": "host"}
-	a := withFormat9(t, files, newDirectory(t, files))
+	a := withHostsDirectory(t, files, newDirectory(t, files))
 	first := a.spec()
-	a.upgradeOld()
 	a.stop()
-	a.start().revision(1)
+	a.start().revision(first.Revision)
 	client := newDirectory(t, files)
-	if spec, _ := a.deploy(client.request()); spec.Revision != 1 {
+	if spec, _ := a.deploy(client.request()); spec.Revision != first.Revision {
 		t.Fatalf("an unchanged deploy made revision %d", spec.Revision)
 	}
 
@@ -94,8 +69,7 @@ func TestMountedDirectoryIsConvertedOnlyOnRequest(t *testing.T) {
 func TestMountedDirectoryIsConvertedIfNoHostHasFiles(t *testing.T) {
 	t.Parallel()
 	old := newDirectory(t, map[string]string{"conf.d/key": "old"})
-	a := withFormat9(t, map[string]string{composeFile: confFile}, old)
-	a.upgradeOld()
+	a := withHostsDirectory(t, map[string]string{composeFile: confFile}, old)
 	client := newDirectory(t, map[string]string{composeFile: confFile, "conf.d/README": "client"})
 	_, warnings := a.deploy(client.request())
 	wantText(t, warnings, "missing or empty on a", "differs from "+a.path("conf.d")+" on old")

@@ -106,6 +106,8 @@ type host struct {
 	releases       *deploy.Releases
 	copies         *resolve.Copies
 	stop           func()
+	// storesOnlyTheFile makes revisions as the versions before stateformat.Sealed did, without inputs.
+	storesOnlyTheFile bool
 	// peers maps host names to their directories. Any other host has the same files as this one.
 	peers map[string]directory
 }
@@ -144,7 +146,9 @@ func (h *host) start() *host {
 	h.project.Survey, h.releases.Survey = h.survey, h.survey
 	disk := specsync.NewDiskFile(file.Path, h.stateDir)
 	s := specsync.New(h.name, h.cluster, disk, log)
-	s.Project = h.project
+	if !h.storesOnlyTheFile {
+		s.Project = h.project
+	}
 	s.Pin = func(ctx context.Context, c state.Cluster, spec state.Spec) state.Spec { return pin(ctx, c, spec, nil) }
 	ctx, cancel := context.WithCancel(h.t.Context())
 	edits, specs := make(chan specsync.Edit), watch.SpecsWithMore(file, h.project.Paths)

@@ -9,35 +9,22 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// mixed returns a host that runs the shop from its own files in a cluster with an older host.
-func mixed(t *testing.T) (*host, state.Spec) {
-	k := replicatest.New(t, "a")
-	k.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: 7})
-	a := newHost(t, k, "a", shop()).start()
-	eventually(t, func() bool { return a.spec().Revision == 1 }, a.problem)
-	k.Must(t, state.FinishRollout{Revision: 1})
-	if a.spec().Inputs != nil {
-		t.Fatal("an older host would drop the inputs")
+// upgrade runs a host's own files as an early version did, and then restarts the host with this version.
+func (h *host) upgrade() (*host, state.Spec) {
+	h.storesOnlyTheFile = true
+	h.start()
+	eventually(h.t, func() bool { return h.spec().Revision == 1 }, h.problem)
+	h.cluster.Must(h.t, state.FinishRollout{Revision: 1})
+	if h.spec().Inputs != nil {
+		h.t.Fatal("the early revision has inputs")
 	}
-	return a, a.spec()
+	h.stop()
+	h.storesOnlyTheFile = false
+	return h, h.start().revision(1)
 }
 
 func upgraded(t *testing.T) (*host, state.Spec) {
-	a, first := mixed(t)
-	a.cluster.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: state.Format})
-	a.revision(1)
-	return a, first
-}
-
-func TestMixedClusterReadsTheHostsFiles(t *testing.T) {
-	t.Parallel()
-	a, _ := mixed(t)
-	client := newDirectory(t, shop())
-	client.write(".env", "COLOR=blue\n")
-	done, err := a.releases.Deploy(t.Context(), client.request())
-	if err != nil || done.Revision != 1 || !strings.Contains(strings.Join(done.Warnings, "\n"), "until all hosts are upgraded") {
-		t.Errorf("%+v, %v", done, err)
-	}
+	return newHost(t, replicatest.New(t, "a"), "a", shop()).upgrade()
 }
 
 func TestFirstDeployAfterUpgradeReplacesNothing(t *testing.T) {
@@ -103,11 +90,7 @@ func TestHostFileOutsideTheProjectIsNoEdit(t *testing.T) {
 	outside, files := newDirectory(t, map[string]string{"syslog": "one"}), shop()
 	files[composeFile] = strings.Replace(shopFile, `"./conf/my.conf:/conf:ro"`, "{type: bind, source: "+outside.path("syslog")+", target: /log, read_only: true}", 1)
 	k := replicatest.New(t, "a")
-	k.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: 7})
-	a := newHost(t, k, "a", files).start()
-	eventually(t, func() bool { return a.spec().Revision == 1 }, a.problem)
-	k.Must(t, state.RegisterHost{Name: "old", Server: "old", Format: state.Format})
-	a.revision(1)
+	a, _ := newHost(t, k, "a", files).upgrade()
 	outside.write("syslog", "two")
 	c, _ := k.Current()
 	if edits, err := a.project.Edits(c); edits != "" || err != nil {

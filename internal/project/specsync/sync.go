@@ -234,8 +234,8 @@ func (s *Sync) commitEdit(ctx context.Context, c state.Cluster, text string) err
 		return nil
 	}
 	read := edit.Spec.Hash
-	spec, unsupported := c.WithSupportedScaling(s.pin(ctx, c, *edit.Spec))
-	for _, w := range slices.Concat(edit.Warnings, unsupported, state.PasswordWarnings(c.Spec, spec)) {
+	spec := c.WithSupportedBackups(s.pin(ctx, c, *edit.Spec))
+	for _, w := range slices.Concat(edit.Warnings, state.PasswordWarnings(c.Spec, spec)) {
 		s.log.WarnContext(ctx, "compose file", "warning", w)
 	}
 	var first []state.Command

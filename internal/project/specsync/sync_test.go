@@ -247,7 +247,7 @@ func TestALinkToTheFileStaysALink(t *testing.T) {
 
 func TestAHostWithoutAFileWaitsForTheFirstRevision(t *testing.T) {
 	k := replicatest.New(t)
-	k.Must(t, state.RegisterHost{Name: "a", Server: "a"}, state.RegisterHost{Name: "b", Server: "b"})
+	k.Must(t, state.RegisterHost{Name: "a", Server: "a", Format: state.Format}, state.RegisterHost{Name: "b", Server: "b", Format: state.Format})
 	a, b := newFileHost(t, "a", ""), newFileHost(t, "b", textOf("1"))
 	s := New(a.name, k, NewDiskFile(a.file, a.state), slog.New(slog.DiscardHandler))
 	s.last = &Edit{Err: os.ErrNotExist}

@@ -17,7 +17,7 @@ func Example() *Backend {
 	b := New()
 	b.Must(
 		state.CreateCluster{ID: "3kq7c2"},
-		state.RegisterHost{Name: "alpha", Server: "s1", Address: "10.0.0.1", CPUs: 8, Memory: 16 << 30, Version: "1.0.0"},
+		state.RegisterHost{Name: "alpha", Server: "s1", Address: "10.0.0.1", CPUs: 8, Memory: 16 << 30, Version: "1.0.0", Format: state.Format},
 		state.SetSpec{Host: "alpha", Spec: ExampleSpec()},
 	)
 	b.Advance(time.Second)

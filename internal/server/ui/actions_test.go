@@ -53,7 +53,7 @@ func TestAnOperatorSignsInAndActs(t *testing.T) {
 	d := serve(t, apitest.Example(), "/ops")
 	d.Certify()
 	d.Alert()
-	d.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30})
+	d.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30, Format: state.Format})
 	tab := browsertest.Open(t, d.link("admin"))
 	tab.Shows(".account", "Role: admin")
 

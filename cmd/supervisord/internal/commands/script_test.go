@@ -253,7 +253,7 @@ func cmdDaemon(ts *testscript.TestScript, _ bool, args []string) {
 	case "runs-compose":
 		d.backend.RunCompose()
 	case "second-host":
-		d.backend.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30, Version: "1.0.0"})
+		d.backend.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30, Version: "1.0.0", Format: state.Format})
 	case "open":
 		now := d.backend.Now()
 		d.backend.Must(state.OpenCluster{Authority: state.Authority{Cert: "cert", Key: "key"}})

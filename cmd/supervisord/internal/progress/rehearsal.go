@@ -69,9 +69,6 @@ func rehearsalOf(started api.PoolRehearsal, events []state.Event) rehearsal {
 // Rehearsal prints the steps of a rehearsal of the host pool. It returns an error unless the machine
 // is created, joins, passes its checks, and is deleted or kept.
 func (w *Watch) Rehearsal(ctx context.Context, client *api.Client, started api.PoolRehearsal) error {
-	if started.LastCheck == "" {
-		fmt.Fprintln(w.Err, "supervisord: warning: Docker, images and ports are not checked until all hosts are upgraded")
-	}
 	r, unfinished := w.awaitRehearsal(ctx, client, started)
 	if w.JSON {
 		if err := console.JSON(w.Out, r); err != nil {

@@ -66,7 +66,8 @@ func (p *Plan) checkVersion(h *Host) {
 			return
 		}
 	}
-	if p.upgrades(h) && len(h.Status.Hosts) > 1 && compareVersions(h.running(), stateformat.FloorVersion) < 0 {
+	crossesFloor := compareVersions(h.running(), stateformat.FloorVersion) < 0 && compareVersions(p.Version, stateformat.FloorVersion) > 0
+	if crossesFloor && p.upgrades(h) && len(h.Status.Hosts) > 1 {
 		p.fail(h, fmt.Sprintf("the host runs %s, and a rolling upgrade needs %s or later", h.running(), stateformat.FloorVersion),
 			"first run setup with a client of "+stateformat.FloorVersion)
 	}

@@ -252,3 +252,16 @@ func TestContextMayListRemovedHosts(t *testing.T) {
 		t.Errorf("%d members, although one could not be inspected", len(got))
 	}
 }
+
+func TestRollingUpgradeStartsAtTheFloor(t *testing.T) {
+	for _, tc := range []struct {
+		hosts    int
+		from     string
+		rejected bool
+	}{{3, "0.21.2+95aedb0c", true}, {3, "c7aaaa7", true}, {3, "1.0.0-rc.1+c14d5adf", false}, {1, "0.21.2+95aedb0c", false}} {
+		p := Decide(form(bare(tc.hosts), tc.from), Options{Version: "1.0.0-rc.1.3+bbbbbbbb"})
+		if text := fmt.Sprint(p.Failures); strings.Contains(text, "needs 1.0.0-rc.1") != tc.rejected || (len(p.Steps) == 0) != tc.rejected {
+			t.Errorf("%+v: %d steps and failures %s", tc, len(p.Steps), text)
+		}
+	}
+}

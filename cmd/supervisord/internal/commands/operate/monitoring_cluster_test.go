@@ -58,7 +58,7 @@ func TestPrometheusScrapesACluster(t *testing.T) {
 	var servers []*httptest.Server
 	for _, h := range hosts {
 		b := apitest.Example()
-		b.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30})
+		b.Must(state.RegisterHost{Name: "beta", Server: "s2", Address: "10.0.0.2", CPUs: 8, Memory: 16 << 30, Format: state.Format})
 		b.SetLocal(func(l *api.Local) { l.Host = h.Name })
 		handler, err := server.Handler(b.API(), server.Options{Log: slog.New(slog.DiscardHandler), Now: b.Now, Trusted: true})
 		if err != nil {
