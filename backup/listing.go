@@ -21,7 +21,7 @@ func List(ctx context.Context, t Target, p Place) (Listing, error) {
 	if err := p.validate(); err != nil {
 		return Listing{}, err
 	}
-	names, err := t.Names(ctx, p.dir())
+	names, err := t.Names(ctx, p.dir(), "")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Listing{}, fmt.Errorf("list the backups in %s: %w", t, err)
 	}
@@ -71,19 +71,4 @@ func (l Listing) Signed(ctx context.Context, id, public string) (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// prefixLister is a Target that can select names itself.
-type prefixLister interface {
-	NamesWithPrefix(ctx context.Context, dir, prefix string) ([]string, error)
-}
-
-// NamesWithPrefix returns the base names of the objects directly in dir that start with prefix.
-// If t has a method with this name, the store selects them, which is faster in a large directory.
-func NamesWithPrefix(ctx context.Context, t Target, dir, prefix string) ([]string, error) {
-	if store, ok := t.(prefixLister); ok {
-		return store.NamesWithPrefix(ctx, dir, prefix)
-	}
-	names, err := t.Names(ctx, dir)
-	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) }), err
 }

@@ -237,15 +237,22 @@ type Source interface {
 // Target is a store that backups are written to.
 type Target interface {
 	Source
+	Writer
+	// Names returns the base names of the objects directly in dir that start with prefix.
+	Names(ctx context.Context, dir, prefix string) ([]string, error)
+	// Remove deletes an object and any remains of an interrupted Create. It
+	// succeeds if the object does not exist.
+	Remove(ctx context.Context, name string) error
+}
+
+// Writer adds objects to a Target.
+type Writer interface {
 	// Create starts an upload. The name does not exist until Commit.
 	Create(ctx context.Context, name string) (Upload, error)
 	// Put writes a small object atomically and durably.
 	Put(ctx context.Context, name string, data []byte) error
-	// Names returns the base names of the objects directly in dir.
-	Names(ctx context.Context, dir string) ([]string, error)
-	// Remove deletes an object and any remains of an interrupted Create. It
-	// succeeds if the object does not exist.
-	Remove(ctx context.Context, name string) error
+	// Sent returns a count that grows while a slow call makes progress. It is 0 if the target cannot measure that.
+	Sent() int64
 }
 
 // Upload is an object being written. After an error it can only be aborted.

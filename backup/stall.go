@@ -45,14 +45,7 @@ type limitedTarget struct {
 	abandoned atomic.Pointer[error]
 }
 
-var _ prefixLister = (*limitedTarget)(nil)
-
-func (t *limitedTarget) sent() int64 {
-	if s, ok := t.target.(interface{ Sent() int64 }); ok {
-		return s.Sent()
-	}
-	return 0
-}
+func (t *limitedTarget) Sent() int64 { return t.target.Sent() }
 
 // await runs f until it returns or stalls. The caller must cancel f's context
 // after await returns an error.
@@ -65,7 +58,7 @@ func await[T any](ctx context.Context, t *limitedTarget, step string, f func() (
 		value T
 		err   error
 	}
-	sent := t.sent()
+	sent := t.Sent()
 	done := make(chan result, 1)
 	go func() {
 		value, err := f()
@@ -82,7 +75,7 @@ func await[T any](ctx context.Context, t *limitedTarget, step string, f func() (
 			timer.Reset(min(t.limit, cancelGrace))
 		case <-timer.C:
 			err := context.Cause(ctx)
-			if now := t.sent(); err == nil && now != sent {
+			if now := t.Sent(); err == nil && now != sent {
 				sent = now
 				timer.Reset(t.limit)
 				continue
@@ -114,16 +107,10 @@ func (t *limitedTarget) Remove(ctx context.Context, name string) error {
 	return t.do(ctx, "delete", func(ctx context.Context) error { return t.target.Remove(ctx, name) })
 }
 
-func (t *limitedTarget) Names(ctx context.Context, dir string) ([]string, error) {
+func (t *limitedTarget) Names(ctx context.Context, dir, prefix string) ([]string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return await(ctx, t, "listing", func() ([]string, error) { return t.target.Names(ctx, dir) })
-}
-
-func (t *limitedTarget) NamesWithPrefix(ctx context.Context, dir, prefix string) ([]string, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	return await(ctx, t, "listing", func() ([]string, error) { return NamesWithPrefix(ctx, t.target, dir, prefix) })
+	return await(ctx, t, "listing", func() ([]string, error) { return t.target.Names(ctx, dir, prefix) })
 }
 
 func (t *limitedTarget) Create(ctx context.Context, name string) (Upload, error) {

@@ -51,8 +51,8 @@ func (h *hanging) Remove(ctx context.Context, name string) error {
 	return h.step(func() error { return h.Target.Remove(ctx, name) })
 }
 
-func (h *hanging) Names(ctx context.Context, dir string) (names []string, err error) {
-	err = h.step(func() error { names, err = h.Target.Names(ctx, dir); return err })
+func (h *hanging) Names(ctx context.Context, dir, prefix string) (names []string, err error) {
+	err = h.step(func() error { names, err = h.Target.Names(ctx, dir, prefix); return err })
 	return names, err
 }
 

@@ -36,6 +36,9 @@ type Engine interface {
 	Restorer
 	// Ready returns nil if the database accepts commands.
 	Ready(ctx context.Context) error
+	// CheckRestore reports whether the server and its account allow the databases in c to be restored in place.
+	// It changes nothing. If they do not, the error wraps ErrCannotRestore or ErrReplica and names the remedy.
+	CheckRestore(ctx context.Context, c backup.Content) error
 	// Swap replaces the live databases with the copy that Load stored under into,
 	// and describes where the old data is. It may be called on another
 	// Engine than Load, and after a restart of the server. It renames databases or tables. Redis
@@ -138,8 +141,6 @@ type driver interface {
 	// working reports whether the server is busy with one of this package's commands,
 	// as opposed to idle or waiting for a lock.
 	working(ctx context.Context, probe tools) bool
-	// restorable implements CheckRestore.
-	restorable(ctx context.Context, c backup.Content) error
 }
 
 func newDriver(o Options, at Execer) (driver, error) {
@@ -165,21 +166,3 @@ func newDriver(o Options, at Execer) (driver, error) {
 	}
 	return nil, fmt.Errorf("%w %q", ErrUnknownEngine, o.Engine)
 }
-
-// CheckRestore reports whether the server and its account allow the databases in c to
-// be restored in place. It changes nothing. If they do not, the error wraps
-// ErrCannotRestore or ErrReplica and names the remedy. Other implementations of Engine
-// pass unless they have a CheckRestore method.
-func CheckRestore(ctx context.Context, e Engine, c backup.Content) error {
-	checker, ok := e.(restoreChecker)
-	if !ok {
-		return nil
-	}
-	return checker.CheckRestore(ctx, c)
-}
-
-type restoreChecker interface {
-	CheckRestore(context.Context, backup.Content) error
-}
-
-var _ restoreChecker = watched{}

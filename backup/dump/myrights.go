@@ -10,9 +10,9 @@ import (
 	"github.com/supervisord/supervisord/backup"
 )
 
-// restorable checks that the account may create the databases that a restore needs: one
+// CheckRestore checks that the account may create the databases that a restore needs: one
 // to load into, and one for the replaced tables.
-func (m *mysql) restorable(ctx context.Context, c backup.Content) error {
+func (m *mysql) CheckRestore(ctx context.Context, c backup.Content) error {
 	needed := []string{RestorePrefix + "0"}
 	for _, d := range c.Databases {
 		needed = append(needed, fit(d.Name, kept+"0"))

@@ -246,7 +246,7 @@ func (p *postgres) Drop(ctx context.Context, into string) error {
 const pgRights = `SELECT json_build_object('standby', pg_is_in_recovery(), 'user', current_user, 'create', rolsuper OR rolcreatedb,
 	'foreign', (SELECT json_agg(datname) FROM pg_database WHERE NOT pg_has_role(datdba, 'USAGE'))) FROM pg_roles WHERE rolname = current_user;`
 
-func (p *postgres) restorable(ctx context.Context, c backup.Content) error {
+func (p *postgres) CheckRestore(ctx context.Context, c backup.Content) error {
 	out, err := p.global(ctx, pgRights)
 	if err != nil {
 		return fmt.Errorf("query the account's privileges: %w", err)

@@ -190,7 +190,7 @@ echo "lacks:${lacks:-}"
 echo "replicaof:$($client REPLICAOF 2>&1)"
 `
 
-func (r *redis) restorable(ctx context.Context, _ backup.Content) error {
+func (r *redis) CheckRestore(ctx context.Context, _ backup.Content) error {
 	info, err := r.ask(ctx, redisRights, "")
 	if err == nil && field(info, "role") == "" {
 		err = fmt.Errorf("unexpected response %.200q", info)

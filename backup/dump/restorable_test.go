@@ -39,7 +39,7 @@ func take(t *testing.T, e dump.Engine) taken {
 // restore runs every step of a restore in place and returns what Swap reports.
 func (b taken) restore(t *testing.T, e dump.Engine, serial int) string {
 	t.Helper()
-	if err := dump.CheckRestore(t.Context(), e, b.content); err != nil {
+	if err := e.CheckRestore(t.Context(), b.content); err != nil {
 		t.Fatal(err)
 	}
 	return b.recover(t, e, serial)
@@ -95,9 +95,9 @@ func TestPostgresAccounts(t *testing.T) {
 	bitnami := []string{"POSTGRESQL_USERNAME=app", "POSTGRESQL_PASSWORD=a&b", "POSTGRESQL_DATABASE=blog"}
 	app := engineWith(t, o, db, bitnami...)
 	b := take(t, app)
-	wantError(t, dump.CheckRestore(t.Context(), app, b.content), dump.ErrCannotRestore, "role app may not create databases")
+	wantError(t, app.CheckRestore(t.Context(), b.content), dump.ErrCannotRestore, "role app may not create databases")
 	psql(db, "postgres", "ALTER ROLE app CREATEDB")
-	wantError(t, dump.CheckRestore(t.Context(), app, b.content), dump.ErrCannotRestore, "does not own database blog")
+	wantError(t, app.CheckRestore(t.Context(), b.content), dump.ErrCannotRestore, "does not own database blog")
 
 	// An owner with CREATEDB is what Bitnami's images and managed services provide.
 	psql(db, "blog", "ALTER DATABASE blog OWNER TO app")
@@ -283,12 +283,12 @@ func TestMariaDBAccounts(t *testing.T) {
 	wordpress := []string{"MYSQL_RANDOM_ROOT_PASSWORD=1", "MYSQL_USER=wp", "MYSQL_PASSWORD=p&w", "MYSQL_DATABASE=shop"}
 	app := engineWith(t, o, db, wordpress...)
 	b := take(t, app)
-	wantError(t, dump.CheckRestore(t.Context(), app, b.content), dump.ErrCannotRestore, "account wp@localhost may not create databases")
+	wantError(t, app.CheckRestore(t.Context(), b.content), dump.ErrCannotRestore, "account wp@localhost may not create databases")
 
 	// The images ignore MYSQL_ROOT_PASSWORD if they generate a password.
 	ignored := engineWith(t, o, db, append(wordpress, "MYSQL_ROOT_PASSWORD=ignored")...)
-	wantError(t, dump.CheckRestore(t.Context(), ignored, b.content), dump.ErrCannotRestore, "wp@localhost")
-	if err := dump.CheckRestore(t.Context(), engineWith(t, o, db, append(wordpress, "MYSQL_ROOT_PASSWORD="+dbtest.Password)...), b.content); err != nil {
+	wantError(t, ignored.CheckRestore(t.Context(), b.content), dump.ErrCannotRestore, "wp@localhost")
+	if err := engineWith(t, o, db, append(wordpress, "MYSQL_ROOT_PASSWORD="+dbtest.Password)...).CheckRestore(t.Context(), b.content); err != nil {
 		t.Errorf("with the root password: %v", err)
 	}
 
@@ -322,7 +322,7 @@ func TestRedisReplicaIsNotPromoted(t *testing.T) {
 	b := take(t, e)
 	host, port, _ := strings.Cut(primary.Address, ":")
 	redisCLI(db, "REPLICAOF", host, port)
-	wantError(t, dump.CheckRestore(t.Context(), e, b.content), dump.ErrReplica, "primary")
+	wantError(t, e.CheckRestore(t.Context(), b.content), dump.ErrReplica, "primary")
 	const into = dump.RestorePrefix + "1"
 	if _, err := e.Load(t.Context(), bytes.NewReader(b.data), b.content, into); err != nil {
 		t.Fatal(err)
@@ -367,7 +367,7 @@ func TestRedisConfigurations(t *testing.T) {
 			e := engineWith(t, dump.Options{Engine: "redis"}, db, append([]string{"REDIS_PASSWORD=" + dbtest.Password}, c.env...)...)
 			b := take(t, e)
 			if c.cannot != "" {
-				wantError(t, dump.CheckRestore(t.Context(), e, b.content), dump.ErrCannotRestore, c.cannot)
+				wantError(t, e.CheckRestore(t.Context(), b.content), dump.ErrCannotRestore, c.cannot)
 				return
 			}
 			redisCLI(db, "FLUSHALL")

@@ -31,7 +31,7 @@ func (w watched) Ready(ctx context.Context) error {
 }
 
 func (w watched) CheckRestore(ctx context.Context, c backup.Content) error {
-	return w.step(ctx, "checking the account", func(ctx context.Context) error { return w.driver.restorable(ctx, c) })
+	return w.step(ctx, "checking the account", func(ctx context.Context) error { return w.driver.CheckRestore(ctx, c) })
 }
 
 func (w watched) Dump(ctx context.Context, to io.Writer) (c backup.Content, err error) {

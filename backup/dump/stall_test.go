@@ -33,7 +33,7 @@ func TestEveryStepHasAStallLimit(t *testing.T) {
 	c := backup.Content{Databases: []backup.Database{{Name: "shop"}}}
 	steps := map[string]func(context.Context, Engine) error{
 		"ready":   func(ctx context.Context, e Engine) error { return e.Ready(ctx) },
-		"account": func(ctx context.Context, e Engine) error { return CheckRestore(ctx, e, c) },
+		"account": func(ctx context.Context, e Engine) error { return e.CheckRestore(ctx, c) },
 		"dump":    func(ctx context.Context, e Engine) error { _, err := e.Dump(ctx, io.Discard); return err },
 		"load": func(ctx context.Context, e Engine) error {
 			_, err := e.Load(ctx, strings.NewReader("x"), c, into)

@@ -89,7 +89,7 @@ func TestDropPromotesOnlyItsOwnReplica(t *testing.T) {
 	// Port 0 cannot reach a server.
 	redisCLI(s.db, "REPLICAOF", "127.0.0.1", "0")
 	must(t, e.Drop(t.Context(), newerCopy))
-	wantError(t, dump.CheckRestore(t.Context(), e, b.content), dump.ErrReplica, "replica")
+	wantError(t, e.CheckRestore(t.Context(), b.content), dump.ErrReplica, "replica")
 }
 
 func (s shop) strict(t *testing.T) dump.Engine {

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/supervisord/supervisord/backup"
@@ -175,9 +177,13 @@ func (d *Dir) Open(_ context.Context, name string) (io.ReadCloser, error) {
 }
 
 // Names implements backup.Target.
-func (d *Dir) Names(_ context.Context, dir string) ([]string, error) {
-	return d.list(dir, fs.FileMode.IsRegular)
+func (d *Dir) Names(_ context.Context, dir, prefix string) ([]string, error) {
+	names, err := d.list(dir, fs.FileMode.IsRegular)
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) }), err
 }
+
+// Sent implements backup.Target.
+func (*Dir) Sent() int64 { return 0 }
 
 // Dirs returns the base names of the directories directly in dir. The root is ".".
 func (d *Dir) Dirs(_ context.Context, dir string) ([]string, error) {

@@ -263,13 +263,8 @@ func (s *S3) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	}}, nil
 }
 
-// Names implements backup.Target.
-func (s *S3) Names(ctx context.Context, dir string) ([]string, error) {
-	return s.NamesWithPrefix(ctx, dir, "")
-}
-
-// NamesWithPrefix returns the results of Names that begin with start.
-func (s *S3) NamesWithPrefix(ctx context.Context, dir, start string) ([]string, error) {
+// Names implements backup.Target. The store selects the names, which is faster in a large directory.
+func (s *S3) Names(ctx context.Context, dir, start string) ([]string, error) {
 	names, _, err := s.list(ctx, dir, start)
 	return names, err
 }

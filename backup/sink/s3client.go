@@ -188,9 +188,3 @@ func (d *download) Read(p []byte) (int, error) {
 }
 
 func (d *download) Close() error { return d.body.Close() }
-
-// Package backup finds these methods with type assertions, which would fail silently.
-var _ interface {
-	Sent() int64
-	NamesWithPrefix(ctx context.Context, dir, prefix string) ([]string, error)
-} = (*S3)(nil)

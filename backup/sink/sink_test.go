@@ -78,7 +78,7 @@ func TestTargets(t *testing.T) {
 			if _, err := target.Open(ctx, "c/s/none"); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("what is not there opens: %v", err)
 			}
-			if names, err := target.Names(ctx, "c/s"); len(names) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
+			if names, err := target.Names(ctx, "c/s", ""); len(names) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 				t.Errorf("names %v, error %v", names, err)
 			}
 			if err := target.Remove(ctx, "c/s/none"); err != nil {
@@ -124,7 +124,7 @@ func TestTargets(t *testing.T) {
 			if err := target.Put(ctx, "c/s/deeper/x", nil); err != nil {
 				t.Fatal(err)
 			}
-			names, err := target.Names(ctx, "c/s")
+			names, err := target.Names(ctx, "c/s", "")
 			slices.Sort(names)
 			if want := []string{"archive", "empty", "small"}; err != nil || !slices.Equal(names, want) {
 				t.Errorf("names %v, want %v, error %v", names, want, err)
@@ -152,7 +152,7 @@ func TestTargets(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if names, err := target.Names(ctx, "c/s"); len(names) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
+			if names, err := target.Names(ctx, "c/s", ""); len(names) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 				t.Errorf("left: %v, error %v", names, err)
 			}
 			if s, ok := target.(*S3); ok {
@@ -203,7 +203,7 @@ func TestS3InterruptedUpload(t *testing.T) {
 	if _, _, err := j.Run(t.Context()); !errors.Is(err, backup.ErrNoTarget) {
 		t.Fatalf("error %v", err)
 	}
-	if names, err := s.Names(t.Context(), "c/s"); err != nil || len(names) > 0 {
+	if names, err := s.Names(t.Context(), "c/s", ""); err != nil || len(names) > 0 {
 		t.Errorf("left: %v, error %v", names, err)
 	}
 	broken.Store(false)

@@ -16,6 +16,7 @@ import (
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/server/auth"
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
@@ -171,8 +172,10 @@ func TestTokensAreStoredHashed(t *testing.T) {
 }
 
 func TestTokensWaitForOlderHosts(t *testing.T) {
-	w := ask(handler(apitest.Example()), http.MethodPost, "/v1/api-tokens", `{"name": "ci", "role": "read"}`)
-	if w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "alpha runs 1.0.0") {
+	b := apitest.Example()
+	b.Must(state.RegisterHost{Name: "old", Server: "s9", Version: "0.24.0", Format: stateformat.Floor - 1})
+	w := ask(handler(b), http.MethodPost, "/v1/api-tokens", `{"name": "ci", "role": "read"}`)
+	if w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "old runs 0.24.0") {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}
 }

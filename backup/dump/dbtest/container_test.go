@@ -136,13 +136,13 @@ func TestBackupReportsWhatARedisRestoreWouldLack(t *testing.T) {
 			t.Errorf("error %v, want %q", err, want)
 		}
 	}
-	must(t, dump.CheckRestore(t.Context(), b.engine(c), b.content))
+	must(t, b.engine(c).CheckRestore(t.Context(), b.content))
 	c.Must("", "redis-cli", "-r", "145", "EVAL", "for i = 1, 100 do redis.call('RPUSH', 'jobs', string.rep('x', 1000)) end", "0")
-	wantObstacle(dump.CheckRestore(t.Context(), b.engine(c), b.content), "raise mem_limit")
+	wantObstacle(b.engine(c).CheckRestore(t.Context(), b.content), "raise mem_limit")
 	wantObstacle(b.load(c), "raise mem_limit")
 	expect(t, "jobs", "14500", c.Must("", "redis-cli", "LLEN", "jobs"))
 	c.Must("", "sh", "-c", `redis-cli FLUSHALL; while file=$(command -v ln) && [ -e "$file" ] && rm "$file"; do hash -r; done`)
-	wantObstacle(dump.CheckRestore(t.Context(), b.engine(c), b.content), "lacks ln")
+	wantObstacle(b.engine(c).CheckRestore(t.Context(), b.content), "lacks ln")
 }
 
 // pgShop has indexes whose concurrent builds exceed the memory limit. Its materialized view records whether

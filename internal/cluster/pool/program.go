@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/program"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/redact"
 )
 
@@ -73,3 +74,6 @@ func (p ProgramProvider) run(ctx context.Context, input []byte, args ...string) 
 
 // longWord matches what may be a generated secret.
 var longWord = regexp.MustCompile(`[A-Za-z0-9]{16,}`)
+
+// Verify implements Provider. Only an order shows whether an operator's program works.
+func (ProgramProvider) Verify(context.Context, []state.Host) error { return nil }

@@ -15,6 +15,8 @@ package pool
 import (
 	"context"
 	"errors"
+
+	"github.com/supervisord/supervisord/internal/state"
 )
 
 // Errors that a Provider may wrap.
@@ -34,4 +36,6 @@ type Provider interface {
 	Delete(ctx context.Context, name string) error
 	// List returns the names of all of the cluster's machines. It may include other names.
 	List(ctx context.Context) ([]string, error)
+	// Verify returns an error if a machine could not be ordered, or could not reach the permanent hosts. It orders none.
+	Verify(ctx context.Context, permanent []state.Host) error
 }

@@ -16,12 +16,6 @@ const (
 	rehearsalListEvery = 10 * time.Second
 )
 
-// Verifier is a Provider that can check its settings without ordering a machine.
-type Verifier interface {
-	// Verify returns an error if a machine could not be ordered, or could not reach the permanent hosts.
-	Verify(ctx context.Context, permanent []state.Host) error
-}
-
 // rehearsal holds the calls that only the machine of a rehearsal needs.
 type rehearsal struct {
 	verify call
@@ -70,10 +64,7 @@ func (t *term) verify(ctx context.Context, p *progress) {
 	}
 	permanent := t.c.PermanentHosts()
 	t.start(ctx, &p.verify, "order a machine", t.withProvider(func(ctx context.Context, provider Provider) error {
-		if v, ok := provider.(Verifier); ok {
-			return v.Verify(ctx, permanent)
-		}
-		return nil
+		return provider.Verify(ctx, permanent)
 	}), nil)
 }
 

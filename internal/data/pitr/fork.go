@@ -71,7 +71,7 @@ func (u *uploader) checkFork(ctx context.Context, c state.Cluster, h state.Chain
 		u.settings = settings
 		prefix = ""
 	}
-	names, err := backup.NamesWithPrefix(ctx, u.target, dir, prefix)
+	names, err := u.target.Names(ctx, dir, prefix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("list the WAL in %s: %w", u.target, err)
 	}

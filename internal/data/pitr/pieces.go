@@ -75,7 +75,7 @@ type piece struct {
 func listPieces(ctx context.Context, targets []backup.Target, dir string) (all []piece, err error) {
 	index := map[string]int{}
 	for _, t := range targets {
-		names, failed := t.Names(ctx, dir)
+		names, failed := t.Names(ctx, dir, "")
 		if failed != nil && !errors.Is(failed, fs.ErrNotExist) {
 			err = errors.Join(err, fmt.Errorf("list the WAL in %s: %w", t, failed))
 		}

@@ -128,7 +128,7 @@ func TestWALOutlivesABaseBackupThatCannotBeRemoved(t *testing.T) {
 	dir := chainDir(place, s.Chain.ID)
 	putPiece(t, target, signerOf(t, 0), dir, testSegment, testSegment+8)
 	failed := removeFrom(t.Context(), target, place, s.Chain, []string{s.Chain.Bases[0].ID})
-	left, err := target.Names(t.Context(), dir)
+	left, err := target.Names(t.Context(), dir, "")
 	must(t, err)
 	if failed == nil || len(left) != 1 {
 		t.Errorf("got %v with %v left, want an error and one piece", failed, left)

@@ -127,7 +127,7 @@ func (r *Replay) resolveForeign(ctx context.Context) error {
 	r.place = placeOf(cluster, strings.TrimSuffix(service, ".wal"))
 	r.archive = state.Archive{Service: service}
 	t := r.Target(name)
-	files, err := t.Names(ctx, chainDir(r.place, ""))
+	files, err := t.Names(ctx, chainDir(r.place, ""), "")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("list the base backups in %s: %w", t, err)
 	}

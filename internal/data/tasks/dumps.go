@@ -88,7 +88,7 @@ func (k dumpKind) loadChecked(ctx context.Context, db dump.Engine, all []archive
 	if err != nil {
 		return content, nil, err
 	}
-	if err := dump.CheckRestore(ctx, db, content); err != nil {
+	if err := db.CheckRestore(ctx, content); err != nil {
 		return content, nil, serverError{err}
 	}
 	return k.load(ctx, db, all, copyName(w.task), w)
@@ -124,7 +124,7 @@ func (k dumpKind) replace(ctx context.Context, db dump.Engine, all []archive, w 
 // noteUnrestorable adds to a backup's result why its server could not restore it. The
 // backup itself is kept, because it can still be restored elsewhere.
 func (k dumpKind) noteUnrestorable(ctx context.Context, c state.Cluster, db dump.Engine, content backup.Content, cmd *state.FinishTask) {
-	switch err := dump.CheckRestore(ctx, db, content); {
+	switch err := db.CheckRestore(ctx, content); {
 	case errors.Is(err, dump.ErrCannotRestore):
 		cmd.Detail += "; " + errorSummary(err)
 		cmd.Record.Unrestorable = errorSummary(err)

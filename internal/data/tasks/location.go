@@ -134,7 +134,7 @@ func dirsOf(ctx context.Context, t store, dir string) ([]string, error) {
 // addBackups adds the IDs of a service's backups, from the newest one with a usable manifest on.
 func (c catalog) addBackups(ctx context.Context, t store, s *exchange.StoredService) error {
 	place := backup.Place{Cluster: s.Cluster, Service: s.Service}
-	names, err := backup.NamesWithPrefix(ctx, t, s.Cluster+"/"+s.Service, s.Service+"-")
+	names, err := t.Names(ctx, s.Cluster+"/"+s.Service, s.Service+"-")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -72,6 +72,8 @@ func (d *textDatabase) Check(_ context.Context, c backup.Content, _ string) erro
 	return nil
 }
 
+func (*textDatabase) CheckRestore(context.Context, backup.Content) error { return nil }
+
 func (d *textDatabase) Swap(ctx context.Context, _ string, _ backup.Content) (string, error) {
 	if d.unmounted {
 		return "", nil

@@ -108,11 +108,13 @@ func (u unusable) Open(context.Context, string) (io.ReadCloser, error) {
 }
 
 // Names does not wrap the error either, because fs.ErrNotExist means an empty directory.
-func (u unusable) Names(context.Context, string) ([]string, error) {
+func (u unusable) Names(context.Context, string, string) ([]string, error) {
 	return nil, errors.New(u.err.Error())
 }
 
-func (u unusable) Dirs(ctx context.Context, dir string) ([]string, error) { return u.Names(ctx, dir) }
+func (u unusable) Dirs(ctx context.Context, dir string) ([]string, error) {
+	return u.Names(ctx, dir, "")
+}
 
 func (u unusable) Remove(context.Context, string) error { return u.err }
 
@@ -139,3 +141,6 @@ func keysOf(c state.Cluster, r state.BackupRecord) (backup.Keys, error) {
 	}
 	return backup.Identities(file)
 }
+
+// Sent implements backup.Target.
+func (unusable) Sent() int64 { return 0 }

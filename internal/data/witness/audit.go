@@ -15,7 +15,7 @@ import (
 
 // Stored returns the IDs of the backups in a place that have both a manifest and an archive.
 func Stored(ctx context.Context, t backup.Target, p backup.Place) (map[string]bool, error) {
-	names, err := t.Names(ctx, path.Join(p.Cluster, p.Service))
+	names, err := t.Names(ctx, path.Join(p.Cluster, p.Service), "")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("list the backups in %s: %w", t, err)
 	}

@@ -206,3 +206,6 @@ func (k *simCloud) List(ctx context.Context) ([]string, error) {
 func foreignMachines() []string {
 	return []string{"a", "pool-another-c2wfoqo0", "pool-simulated-db", "pool-simulated-c2wfoqo0-copy", "pool-simulated-cloned-c2wfoqo0"}
 }
+
+// Verify implements pool.Provider.
+func (*simCloud) Verify(context.Context, []state.Host) error { return nil }

@@ -69,11 +69,11 @@ func (m *memoryTarget) Create(_ context.Context, name string) (backup.Upload, er
 	return &memoryUpload{target: m, name: name}, nil
 }
 
-func (m *memoryTarget) Names(_ context.Context, dir string) (names []string, err error) {
+func (m *memoryTarget) Names(_ context.Context, dir, prefix string) (names []string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(m.files)) {
-		if path.Dir(name) == dir {
+		if path.Dir(name) == dir && strings.HasPrefix(path.Base(name), prefix) {
 			names = append(names, path.Base(name))
 		}
 	}
@@ -276,3 +276,5 @@ func TestSimDataClone(t *testing.T) {
 		t.Errorf("the run has reached only %v", slices.Sorted(maps.Keys(o.reached)))
 	}
 }
+
+func (*memoryTarget) Sent() int64 { return 0 }

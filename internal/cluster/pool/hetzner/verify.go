@@ -12,7 +12,7 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// Verify implements pool.Verifier. It sends only requests that read.
+// Verify implements pool.Provider. It sends only requests that read.
 func (p *Provider) Verify(ctx context.Context, permanent []state.Host) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
