@@ -15,7 +15,9 @@ import (
 	"github.com/supervisord/supervisord/internal/ingress/certs"
 	"github.com/supervisord/supervisord/internal/observe/databases"
 	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/internal/observe/telemetry"
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/raftstore"
 )
 
 // measure returns a function that samples this host's running containers.
@@ -129,4 +131,18 @@ func localContainers(all []agent.Container) []network.Local {
 		}
 	}
 	return running
+}
+
+// newFrameCopier returns the component that copies the leader's frames while this
+// host is a voter, or nil if it has no peers.
+func (n *Node) newFrameCopier(p Parts) *telemetry.Standby {
+	if p.Peers == nil {
+		return nil
+	}
+	electable := func() bool {
+		return slices.ContainsFunc(p.Log.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == p.Self.Server })
+	}
+	return telemetry.NewStandby(telemetry.StandbyOptions{
+		Cluster: n.Cluster, Collector: n.Collector, Electable: electable, Fetch: p.Peers.Frames, Log: p.Logger.With("part", "telemetry"),
+	})
 }

@@ -390,3 +390,50 @@ func Brief(d time.Duration) string {
 	}
 	return d.Round(100 * time.Millisecond).String()
 }
+
+// countKill records for the autoscaler that an instance, or a process in it, was killed for running
+// out of memory. Only an instance that serves can have been killed by load.
+func (ch *change) countKill(i Instance) {
+	scale, known := ch.Scales.Get(i.Service)
+	serves := i.Phase == Ready && i.Role == RoleServing
+	// During a release or its rollback, the new definition is the likelier cause.
+	releasing := ch.Rollout.Active() && ch.Rollout.Good != 0 && ch.Rollout.Of(i.Service)
+	if known && serves && !releasing && ch.Supports(stateformat.Avoidance) {
+		scale.Kills = scale.Kills.After(ch.now, scale.LastOut)
+		ch.Scales = ch.Scales.Put(i.Service, scale)
+	}
+}
+
+// countProcessKill calls countKill if e reports a killed process.
+func (ch *change) countProcessKill(e Event) {
+	if e.Kind != EventProcessKilled {
+		return
+	}
+	for i := range ch.Replicas(e.Service) {
+		if i.Name == e.Instance {
+			ch.countKill(i)
+		}
+	}
+}
+
+// lostRace reports whether a failure may be that of an instance that has started together with another, and has
+// lost a race for something that only one can do, such as a migration. docker compose would restart the loser,
+// so each instance of a batch may exit once without failing its release. streak includes the failure.
+func (ch *change) lostRace(i Instance, cmd Fail, streak FailureStreak) bool {
+	s := ch.Spec.Services[i.Service]
+	// Only a site's readiness shows that its start is over.
+	starting := i.Phase != Ready || (s.Ingress == nil && ch.now.Sub(i.PhaseAt) < streakEnds)
+	mayRace := cmd.Exited && !cmd.OutOfMemory && starting && i.Role == RoleServing && s.Database == nil
+	if !mayRace || !ch.HasWayBack(i.Service) || streak.Count > max(1, s.Update.Parallelism) {
+		return false
+	}
+	for _, name := range ch.Rollout.Services {
+		for rival := range ch.Replicas(name) {
+			isNew := rival.Revision == ch.Spec.Services[name].Hash && !rival.PlacedAt.Before(ch.Rollout.Began)
+			if rival.ID != i.ID && rival.Active() && isNew {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -247,3 +247,72 @@ func (c *Cluster) keepServices(keep func(service string) bool) {
 	c.Backups = filter(c.Backups, func(_ string, b BackupRecord) bool { return keep(b.Service) })
 	c.TaskResults = filter(c.TaskResults, func(_ string, r TaskResult) bool { return keep(r.Service) })
 }
+
+// DeployTarget selects the project of a deploy, dry run or rollback. The zero value is the main project.
+type DeployTarget struct {
+	Project string
+	Options ProjectOptions
+	// Restricted is set for a token that is limited to projects. Its compose files may use only
+	// the keys that give no access to a host or to another project.
+	Restricted bool
+}
+
+// LabelProject is the Docker label that names the side project of a container, network or volume.
+const LabelProject = "io.supervisord.project"
+
+// SideProject returns the side project that the spec's services belong to, or "" for the main project.
+func (s Spec) SideProject() string {
+	for _, service := range s.Services {
+		return service.Project
+	}
+	return ""
+}
+
+// OwnedBy returns the volume with the label that allows the removal of a side project to delete it.
+func (v Volume) OwnedBy(project string) Volume {
+	if project == "" {
+		return v
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, v.Labels)
+	labels[LabelProject] = project
+	v.Labels = labels
+	return v
+}
+
+// NameOf returns the DNS name of a project's service on this network. It is the name in the
+// compose file, unless the service has its qualified name there.
+func (a Attachment) NameOf(project, service string) string {
+	if slices.Contains(a.Aliases, service) {
+		return service
+	}
+	return Unqualify(project, service)
+}
+
+// BackupSettingsOf returns the x-supervisor.backup key of a service's project. A side project
+// inherits nothing, not even the daemon's environment.
+func (c Cluster) BackupSettingsOf(service string) BackupSettings {
+	c = c.For(service)
+	settings := c.Spec.Backup
+	settings.NoEnvironment = c.view != nil
+	return settings
+}
+
+// BackedUp returns the services and external databases of all projects that have backups.
+func (c Cluster) BackedUp() (names []string) {
+	for spec := range c.activeSpecs() {
+		names = append(names, spec.BackedUp()...)
+	}
+	return names
+}
+
+// checkBackupNames returns an error if the qualified name of a side project's service is the
+// directory in which a target stores the WAL of another service.
+func checkBackupNames(next Spec) error {
+	for _, name := range next.BackedUp() {
+		if other, reserved := strings.CutSuffix(name, ".wal"); reserved {
+			return fmt.Errorf("the backups of %s would be in the WAL directory of a service named %s; rename the service", name, other)
+		}
+	}
+	return nil
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // Problems of hosts and of the compose file.
@@ -123,6 +124,55 @@ func (v View) rollouts() (all []Problem) {
 			Summary: fmt.Sprintf("the rollout of %s is paused: %s", subject, r.Why),
 			Hint:    hint,
 		})
+	}
+	return all
+}
+
+// HostTooOld means that the cluster changes nothing, because a host's version is too old for a rolling upgrade.
+const HostTooOld Key = "host_too_old"
+
+func tooOldHosts(v View) (all []Problem) {
+	for h := range v.Cluster.Hosts.Values() {
+		if h.Supports(stateformat.Floor) {
+			continue
+		}
+		all = append(all, Problem{
+			Key: HostTooOld, Severity: state.SeverityError, Subject: AboutHost.Subject(h.Name),
+			Summary: fmt.Sprintf("%s runs %s, which is older than %s, so nothing is deployed, scaled or replaced", h.Name, h.Version, stateformat.FloorVersion),
+			Hint:    "install this version on " + h.Name + "; if that host is gone, run supervisord hosts remove " + h.Name,
+		})
+	}
+	return all
+}
+
+// StateDiffers means that a host's copy of the replicated state is not the same as the other hosts'.
+const StateDiffers Key = "state_differs"
+
+// StateDifference is the result of a host's comparison of its state with the voters'.
+type StateDifference struct {
+	// Parts names the parts of the state that differ.
+	Parts []string `json:"parts,omitempty"`
+	// Outvoted is set if a majority of the voters share the other state. Otherwise, that state is the leader's.
+	Outvoted bool `json:"outvoted,omitempty"`
+}
+
+func differingStates(v View) (all []Problem) {
+	for _, host := range v.reporting() {
+		d := v.Facts[host].State
+		if len(d.Parts) == 0 {
+			continue
+		}
+		parts := strings.Join(d.Parts, ", ")
+		p := Problem{
+			Key: StateDiffers, Severity: state.SeverityError, Subject: AboutHost.Subject(host),
+			Summary: fmt.Sprintf("the state on %s differs from the leader's (%s), and no majority shows which is right", host, parts),
+			Hint:    "start the hosts that are down, and run the same version on all hosts",
+		}
+		if d.Outvoted {
+			p.Summary = fmt.Sprintf("the state on %s differs from the cluster's (%s), so it does not lead", host, parts)
+			p.Hint = "on " + host + ", stop the daemon, move log and snapshots out of its state directory, and start it again"
+		}
+		all = append(all, p)
 	}
 	return all
 }

@@ -137,3 +137,36 @@ func (v View) outOfMemory() (all []Problem) {
 	}
 	return all
 }
+
+// CannotSleep means that sites stay awake because a host could not hold their requests.
+const CannotSleep Key = "cannot_sleep"
+
+func sleepObstacles(v View) (all []Problem) {
+	for _, host := range v.reporting() {
+		if why := v.Facts[host].CannotHold; why != "" {
+			all = append(all, Problem{
+				Key: CannotSleep, Severity: state.SeverityWarning, Subject: AboutHost.Subject(host),
+				Summary: fmt.Sprintf("%s keeps idle sites awake: %s", host, why),
+				Hint: "a site sleeps only if nginx on every host can queue its requests; check that nginx on " + host +
+					" is running with its Lua module, and that no custom directive uses access_by_lua or include",
+			})
+		}
+	}
+	return all
+}
+
+// RollbackPartial means that a rollback has left a service as it was.
+const RollbackPartial Key = "rollback_partial"
+
+func (v View) stayingServices() (all []Problem) {
+	for c := range v.Cluster.Views() {
+		for _, name := range slices.Sorted(maps.Keys(c.Spec.Stays)) {
+			all = append(all, Problem{
+				Key: RollbackPartial, Severity: state.SeverityWarning, Subject: AboutService.Subject(name),
+				Summary: fmt.Sprintf("%s was not rolled back with the other services: %s", name, c.Spec.Stays[name]),
+				Hint:    fmt.Sprintf("deploy a compose file that has the running definition of %s", name),
+			})
+		}
+	}
+	return all
+}

@@ -2,9 +2,13 @@ package agent
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -90,4 +94,158 @@ func (all leavers) wait(limit time.Duration) time.Duration {
 		limit = min(limit, max(time.Millisecond, time.Until(l.until)))
 	}
 	return limit
+}
+
+// requestsEvery is the interval at which the hosts are queried for requests that have outlasted the drain time.
+const requestsEvery = 500 * time.Millisecond
+
+// awaitRequests delays a stop beyond the default drain time while nginx still waits for a response.
+func (a *Agent) awaitRequests(ctx context.Context, c state.Cluster, op Op) error {
+	i := op.Instance
+	isOverdue := i.Phase == state.Draining && !time.Now().Before(op.End)
+	if a.Awaited == nil || !isOverdue || c.InPreview(i.Service) {
+		return nil
+	}
+	s := definitionOf(c, i, op.Container)
+	for end := op.End.Add(s.RequestDrain() - s.Drain); time.Now().Before(end); {
+		if c, _ := a.Replica.Current(); !othersServe(c, i.Service) || !a.Awaited(ctx, i.Address) {
+			// The application may still be sending the end of a response.
+			return a.quiet(ctx, op.Container, time.Now().Add(requestsEvery))
+		}
+		if err := ctxtime.Sleep(ctx, requestsEvery); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// othersServe reports whether a service has a ready instance. Otherwise, all its clients may be waiting for this stop.
+func othersServe(c state.Cluster, service string) bool {
+	for i := range c.Replicas(service) {
+		if i.Phase == state.Ready {
+			return true
+		}
+	}
+	return false
+}
+
+// maxJobWait is the time after which a job counts as stuck, as it does in samples.
+const maxJobWait = 24 * time.Hour
+
+// awaitJobs delays an optional stop or pause until the container has no declared job.
+func (a *Agent) awaitJobs(ctx context.Context, op Op) error {
+	if a.Work == nil || !op.Instance.AfterJobs {
+		return nil
+	}
+	k := op.Container
+	if k.PID == 0 {
+		// After a restart of the daemon, the container has only been listed.
+		inspected, err := a.Engine.Inspect(ctx, k.ID)
+		a.warnUnreadWork(ctx, k, err)
+		k.PID = inspected.PID
+	}
+	end := time.Now().Add(maxJobWait)
+	var awaited []string
+	for first := true; k.PID != 0 && time.Now().Before(end); first = false {
+		jobs, err := a.Work.Jobs(k.PID)
+		a.warnUnreadWork(ctx, k, err)
+		if first {
+			awaited = jobs
+		}
+		c, _ := a.Replica.Current()
+		if isScaleIn(c, op.Instance.Service) {
+			// A worker takes further jobs until its stop signal, so it may never be idle.
+			jobs = slices.DeleteFunc(slices.Clone(jobs), func(job string) bool { return !slices.Contains(awaited, job) })
+		}
+		if len(jobs) == 0 || !stopCanWait(c, op.Instance.ID) {
+			return nil
+		}
+		if first {
+			a.Log.InfoContext(ctx, "waiting for declared jobs before stopping an instance", "instance", k.Name, "jobs", len(jobs))
+		}
+		if err := ctxtime.Sleep(ctx, jobsEvery); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isScaleIn(c state.Cluster, service string) bool {
+	s, _ := c.Service(service)
+	return s.Autoscale != nil && !c.Asleep(service)
+}
+
+// stopCanWait reports whether a drain is still optional: nothing since its start needs the instance gone.
+func stopCanWait(c state.Cluster, id string) bool {
+	i, _ := c.Instances.Get(id)
+	c = c.For(i.Service)
+	s, _ := c.Service(i.Service)
+	scale, _ := c.Scales.Get(i.Service)
+	host, _ := c.Hosts.Get(i.Host)
+	if !i.AfterJobs || s.Hash != i.Revision {
+		return false
+	}
+	for t := range c.Tasks.Values() {
+		if t.Kind != state.TaskBackup && t.Uses() != "" && c.Owns(t.Uses()) {
+			// The project's data is being restored or moved.
+			return false
+		}
+	}
+	restarted := scale.Restart != nil && scale.Restart.Began.After(i.PhaseAt)
+	byOperator := scale.Stopped() || host.Draining || restarted
+	blocksWake := scale.Sleep.Waking && (s.Stateful || s.Update.StopFirst)
+	return !byOperator && !blocksWake
+}
+
+// swapGrace is the grace period of a stateless instance that has used up its time before a rollback's swap.
+const swapGrace = time.Second
+
+var errSwapWaits = errors.New("a rollback is waiting to swap its data")
+
+// untilSwap returns a context that is canceled once a leaving instance has held up a rollback's swap for too
+// long. The rollback may start at any time during a stop. The caller must call done.
+func (a *Agent) untilSwap(ctx context.Context, id string) (limited context.Context, done func()) {
+	limited, cancel := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for limited.Err() == nil {
+			c, changed := a.Replica.Current()
+			i, _ := c.Instances.Get(id)
+			if left, isAwaited := c.TimeBeforeSwap(i); isAwaited {
+				if ctxtime.Sleep(limited, left) == nil && a.holdsUpSwap(id) {
+					cancel(errSwapWaits)
+				}
+				continue
+			}
+			select {
+			case <-limited.Done():
+			case <-changed:
+			}
+		}
+	})
+	return limited, func() { cancel(nil); watcher.Wait() }
+}
+
+func (a *Agent) holdsUpSwap(id string) bool {
+	c, _ := a.Replica.Current()
+	i, _ := c.Instances.Get(id)
+	_, isAwaited := c.TimeBeforeSwap(i)
+	return isAwaited
+}
+
+// unlessSwapWaits returns err, or nil if untilSwap has caused it.
+func unlessSwapWaits(limited context.Context, err error) error {
+	if errors.Is(context.Cause(limited), errSwapWaits) {
+		return nil
+	}
+	return err
+}
+
+// stopForSwap stops a stateless instance whose writes a rollback discards.
+func (a *Agent) stopForSwap(ctx context.Context, c state.Cluster, op Op) error {
+	killed, err := a.stopContainer(ctx, op.Container, swapGrace)
+	if err != nil || killed == "" {
+		return err
+	}
+	return a.reportKill(ctx, c, op.Instance, "a rollback was waiting to restore the data, which discards its writes")
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -201,4 +202,87 @@ func serversOf(c state.Cluster, s state.Service, now time.Time) (servers, cutOff
 		servers = append(servers, one.server)
 	}
 	return servers, cutOff, next
+}
+
+// Certifier supplies this host's TLS certificates.
+type Certifier interface {
+	// Certify fills in the TLS parts of a configuration: addresses,
+	// certificates and the ACME challenge server. A name without any
+	// certificate is omitted, so that only its site keeps its previous
+	// configuration.
+	Certify(ctx context.Context, c state.Cluster, cfg lbconfig.Config) lbconfig.Config
+}
+
+// certified returns cfg with its TLS settings filled in.
+func (r *router) certified(ctx context.Context, c state.Cluster, cfg lbconfig.Config) lbconfig.Config {
+	if r.Certify == nil {
+		return cfg
+	}
+	return r.Certify.Certify(ctx, c, cfg)
+}
+
+// ImageFiles provides this host's copies of the directories that nginx serves from images.
+type ImageFiles interface {
+	// Resolve sets the directory of each entry of files that has an ImageDir, if this host has the files. It also
+	// returns the value for state.Host.Files once nginx has the configuration, or nil if that is not known yet.
+	Resolve(c state.Cluster, cfg lbconfig.Config) (lbconfig.Config, map[string]state.FilesStatus)
+	// Changed receives a value when Resolve would return something else.
+	Changed() <-chan struct{}
+}
+
+// withImageFiles returns cfg with the directories of this host, and the statuses to report.
+func (r *router) withImageFiles(c state.Cluster, cfg lbconfig.Config) (lbconfig.Config, map[string]state.FilesStatus) {
+	var statuses map[string]state.FilesStatus
+	if r.ImageFiles != nil {
+		cfg, statuses = r.ImageFiles.Resolve(c, cfg)
+	}
+	if h, _ := c.Hosts.Get(r.Host); statuses == nil {
+		statuses = h.Files
+	}
+	return cfg, statuses
+}
+
+// withLastResorts gives each site without servers the instances that failed only because their host was
+// lost. It omits the unreachable addresses, so that clients do not wait for a host that is really down.
+func withLastResorts(cfg lbconfig.Config, c state.Cluster, unreachable []string) lbconfig.Config {
+	cfg.Sites = slices.Clone(cfg.Sites)
+	for n, site := range cfg.Sites {
+		if len(site.Servers) > 0 {
+			continue
+		}
+		for i := range c.Replicas(site.Service) {
+			if c.IsLastResort(i) && !slices.Contains(unreachable, i.Address) {
+				server := lbconfig.Server{Instance: i.Name, Address: i.Address, Definition: i.Revision}
+				cfg.Sites[n].Servers = append(cfg.Sites[n].Servers, server)
+			}
+		}
+	}
+	return cfg
+}
+
+// reserveOf returns the servers that a release holds in reserve for a service.
+func reserveOf(c state.Cluster, s state.Service) (servers []lbconfig.Server) {
+	for i := range c.Replicas(s.Name) {
+		if i.Reserve && !c.OnLostHost(i) {
+			servers = append(servers, lbconfig.Server{Instance: i.Name, Address: i.Address, Definition: i.Revision})
+		}
+	}
+	return servers
+}
+
+// onTrial reports whether an instance belongs to a canary, or to a release that may still be rolled back.
+// c is the view of the service's project.
+func onTrial(c state.Cluster, s state.Service, i state.Instance) bool {
+	if s.Ingress.Health.IgnoreErrors {
+		return false
+	}
+	if i.Role == state.RoleCanary {
+		return true
+	}
+	if ro := c.Rollout; !ro.Active() || ro.Back || c.AcceptsErrors() {
+		return false
+	}
+	good, retained := c.Releases.Get(state.ReleaseKey(c.Rollout.Good))
+	resized := i.Resizing || !i.ResizedAt.IsZero()
+	return retained && !resized && i.Revision == s.Hash && s.Hash != good.Spec.Services[s.Name].Hash
 }

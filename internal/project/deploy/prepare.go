@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/backup"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/decide/dbversion"
 	"github.com/supervisord/supervisord/internal/decide/plan"
@@ -189,4 +190,67 @@ func lastBuilds(active, spec state.Spec, given map[string]string) (images map[st
 		}
 	}
 	return images, notes
+}
+
+// scheduleZones describes the schedules that use UTC although their service's TZ variable would give other times.
+// Following the variable would move the runs of existing schedules.
+func scheduleZones(spec state.Spec, now time.Time) (warnings []string) {
+	for _, name := range slices.Sorted(maps.Keys(spec.Services)) {
+		s := spec.Services[name]
+		at := slices.IndexFunc(s.Container.Environment, func(pair string) bool { return strings.HasPrefix(pair, "TZ=") })
+		if s.Job == nil || s.Job.Schedule == "" || s.Job.Timezone != "" || at < 0 {
+			continue
+		}
+		zone := strings.TrimPrefix(strings.TrimPrefix(s.Container.Environment[at], "TZ="), ":")
+		if next, differs := nextRunIn(s.Job.Schedule, zone, now); differs {
+			warnings = append(warnings, fmt.Sprintf("services.%s.x-schedule: the schedule uses UTC, so the next run is at %s in the service's zone %s; "+
+				"to use that zone, write x-schedule: {cron: %q, timezone: %[3]s}, or set timezone to UTC",
+				name, next.Format("15:04 on Mon, Jan 2"), zone, s.Job.Schedule))
+		}
+	}
+	return warnings
+}
+
+// nextRunIn returns a UTC schedule's next run in a zone, and whether that zone would change the runs in any
+// season. It reports false for a zone that is unknown.
+func nextRunIn(schedule, zone string, now time.Time) (next time.Time, differs bool) {
+	location, unknown := time.LoadLocation(zone)
+	inUTC, invalid := backup.ParseSchedule(schedule, "")
+	local, unusable := backup.ParseSchedule(schedule, zone)
+	if unknown != nil || invalid != nil || unusable != nil {
+		return next, false
+	}
+	for _, after := range []time.Time{now, now.AddDate(0, 6, 0)} {
+		differs = differs || !inUTC.Next(after).Equal(local.Next(after))
+	}
+	return inUTC.Next(now).In(location), differs
+}
+
+// traceKeys rejects a deploy whose file would replace a value that someone else has set since.
+func (r *Releases) traceKeys(ctx context.Context, c state.Cluster, spec state.Spec, d exchange.Deploy) (state.Spec, error) {
+	if r.Projects == nil || r.rehearsal {
+		return spec, nil
+	}
+	var file state.Spec
+	if d.Text != "" && len(d.Images) > 0 {
+		// A file may be valid only once its images are set.
+		if parsed, _, err := r.resolve(ctx, c, []byte(d.Text), d); err == nil {
+			file = parsed
+		}
+	}
+	flagged := map[string]string{}
+	for name, s := range spec.Services {
+		image, own := imageOf(s), imageOf(file.Services[name])
+		switch {
+		case d.Text != "" && builtFrom(image) != "" && d.Images[name] != "" && (s.HasBuild || builtFrom(image) == withTag(own)):
+			flagged[name] = image
+		case d.Images[name] != "" && image != own, d.Text == "" && image != imageOf(c.Spec.Services[name]):
+			flagged[name] = own
+		}
+	}
+	if d.Project == nil && d.Text != "" && d.Base == 0 {
+		// A text without a project comes from a client too. Only the daemon's own edits have a base.
+		d.Project = &state.Bundle{}
+	}
+	return r.Projects.TraceKeys(ctx, c, spec, d.Project, flagged)
 }

@@ -240,8 +240,6 @@ func cmdDaemon(ts *testscript.TestScript, _ bool, args []string) {
 		d.backend.LoseLeader()
 	case "rejects-site":
 		d.backend.Must(state.ConfirmRoutes{Host: "alpha", Index: 1, Rejected: map[string]string{"backend": args[1]}})
-	case "upgraded":
-		d.backend.Must(state.RegisterHost{Name: "alpha", Server: "s1", Address: "10.0.0.1", CPUs: 8, Memory: 16 << 30, Version: "1.0.0", Format: state.Format})
 	case "audited":
 		d.backend.Must(state.RecordAudit{Entries: []state.AuditEntry{{
 			ID: "a", At: d.backend.Now(), Who: "token ci", From: "10.0.0.9", Host: "alpha", Action: "POST /v1/rollback", Detail: "revision=3", Status: 403,
