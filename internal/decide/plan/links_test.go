@@ -60,7 +60,8 @@ func TestLinks(t *testing.T) {
 			[]string{"a needs web of ", "b needs db of db-1.1"}},
 		{"without a common network", placed(shop, "mail b ready", "db a ready"), nil},
 		{"the host's own network has no names", placed(map[string]string{"web": "host", "db": "host"}, "web b ready", "db a ready"), nil},
-		{"none while one is ready here", placed(shop, "mail a ready", "web a ready", "web b ready"), []string{"b needs mail of mail-0.1"}},
+		{"a shared one while one is ready here", placed(shop, "mail a ready", "web a ready", "web b ready"),
+			[]string{"a needs web of web-2.1", "b needs mail of mail-0.1"}},
 		{"until one is ready here", placed(shop, "mail a ready", "web a starting", "web b ready"),
 			[]string{"a needs web of web-2.1", "b needs mail of mail-0.1"}},
 		{"all that are ready elsewhere", placed(shop, "mail a ready", "web b ready", "web c ready", "web c draining"),
@@ -80,7 +81,7 @@ func TestLinks(t *testing.T) {
 			db.Stateful = true
 			c.Spec.Services["db"] = db
 			c.Homes = c.Homes.Put("db", state.Home{Service: "db", Host: "a"})
-		}), []string{"b needs db of "}},
+		}), []string{"a needs web of web-2.1", "b needs db of "}},
 		{"a database keeps its name where it leaves, and finds others where it goes", moving(shop, "web a ready", "db a ready"),
 			[]string{"a needs db of ", "b needs web of web-0.1"}},
 		{"a job has no name", with(placed(shop, "web b ready", "db a ready"), func(c *state.Cluster) {

@@ -422,7 +422,7 @@ func TestReleaseFromBeforeStagesFinishes(t *testing.T) {
 	register(w, stateformat.Stages-1)
 	w.release(migration("v2", 1), app("v2"))
 	w.wantStage("web", "")
-	w.wants(w.round())
+	w.wants(w.round(), "pending migrate: waiting for migrate-1 to be removed", "pending web: waiting for migrate, which has not completed")
 	register(w, state.Format)
 	w.converge()
 	w.wantRunning("web", "v2:2")
