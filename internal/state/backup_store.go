@@ -188,8 +188,7 @@ func (c Cluster) storeWarnings(old Spec) (warnings []string) {
 			effect = fmt.Sprintf("backups that only %s has cannot be restored until you copy them to %s or revert the change",
 				old.Backup.Store(), c.Spec.Backup.Store())
 		}
-		next := "a new backup starts now"
-		warnings = append(warnings, fmt.Sprintf("%s: %s has changed, so %s; %s", name, setting, effect, next))
+		warnings = append(warnings, fmt.Sprintf("%s: %s has changed, so %s; a new backup starts now", name, setting, effect))
 	}
 	return warnings
 }

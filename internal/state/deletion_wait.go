@@ -190,11 +190,10 @@ func (c Cluster) RetentionWarnings(old Spec, now time.Time) (warnings []string) 
 				n++
 			}
 		}
-		when := "after 24 hours"
 		if n > 0 {
 			warnings = append(warnings, fmt.Sprintf(
-				"%s: the shorter keep removes %d of its backups %s; revert the change to cancel that, or run supervisord backup prune %[1]s to remove them now",
-				name, n, when))
+				"%s: the shorter keep removes %d of its backups after 24 hours; revert the change to cancel that, or run supervisord backup prune %[1]s to remove them now",
+				name, n))
 		}
 	}
 	return warnings

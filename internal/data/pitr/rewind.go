@@ -15,7 +15,7 @@ func chainAhead(c state.Cluster, service string, f postgres.Status) (state.Chain
 	a, _ := c.Archives.Get(service)
 	for _, h := range a.Chains {
 		sameHistory := f.System == h.Source.System && f.Timeline == currentSource(h).Timeline
-		if sameHistory && state.LSN(f.Position) < h.Head().End && canUndoRewind(c, h) && !c.StorageChangedAfter(service, h) {
+		if sameHistory && state.LSN(f.Position) < h.Head().End && canUndoRewind(h) && !c.StorageChangedAfter(service, h) {
 			return h, true
 		}
 	}
@@ -32,7 +32,7 @@ const (
 // mayBeRewound reports whether foreign WAL in a target may mean that this host has gone back in time.
 func (u *uploader) mayBeRewound(c state.Cluster, h state.Chain) (bool, error) {
 	// WAL that appears after the first comparison comes from a clone, which must not stop the original.
-	if home, _ := c.Homes.Get(u.service); u.compared || home.Host != u.Host || !canUndoRewind(c, h) {
+	if home, _ := c.Homes.Get(u.service); u.compared || home.Host != u.Host || !canUndoRewind(h) {
 		return false, nil
 	}
 	// A snapshot includes the spool. If the spool was deleted, even this host's last uploads look foreign.
@@ -49,7 +49,7 @@ func (u *uploader) serverLacks(ctx context.Context, p span) (bool, error) {
 	for deadline := time.Now().Add(u.catchUpTimeout); ; {
 		c, _ := u.Cluster.Current()
 		h, _ := chainOf(c, u.service, u.chain)
-		if !canUndoRewind(c, h) {
+		if !canUndoRewind(h) {
 			return false, nil
 		}
 		s := u.spoolOf(u.service, h)
@@ -124,6 +124,6 @@ func (u *uploader) serverStatus(ctx context.Context, c state.Cluster) (postgres.
 }
 
 // canUndoRewind reports whether a database should stop so that it can be restored from a chain.
-func canUndoRewind(c state.Cluster, h state.Chain) bool {
+func canUndoRewind(h state.Chain) bool {
 	return h.Open() && len(h.Bases) > 0
 }

@@ -29,7 +29,7 @@ func (k dumpKind) take(ctx context.Context, c state.Cluster, w *work, job backup
 		err = describeBackup(c, m, job.Signer, copies, "", cmd)
 	}
 	if err == nil {
-		k.noteUnrestorable(ctx, c, db, m.Content, cmd)
+		k.noteUnrestorable(ctx, db, m.Content, cmd)
 	}
 	return err
 }
@@ -123,7 +123,7 @@ func (k dumpKind) replace(ctx context.Context, db dump.Engine, all []archive, w 
 
 // noteUnrestorable adds to a backup's result why its server could not restore it. The
 // backup itself is kept, because it can still be restored elsewhere.
-func (k dumpKind) noteUnrestorable(ctx context.Context, c state.Cluster, db dump.Engine, content backup.Content, cmd *state.FinishTask) {
+func (k dumpKind) noteUnrestorable(ctx context.Context, db dump.Engine, content backup.Content, cmd *state.FinishTask) {
 	switch err := db.CheckRestore(ctx, content); {
 	case errors.Is(err, dump.ErrCannotRestore):
 		cmd.Detail += "; " + errorSummary(err)

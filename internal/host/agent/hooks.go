@@ -70,7 +70,7 @@ func (a *Agent) runPostStart(ctx context.Context, c state.Cluster, op Op) (state
 		defer finished()
 		reporter.Go(func() {
 			for wait := limit; ctxtime.Sleep(running, wait) == nil; wait = retryAfter {
-				if a.reportSlowStart(running, i, limit, errors.New("its post_start hooks have not succeeded"), false) {
+				if a.reportSlowStart(running, i, errors.New("its post_start hooks have not succeeded"), false) {
 					return
 				}
 			}

@@ -247,5 +247,5 @@ func (a *Agent) stopForSwap(ctx context.Context, c state.Cluster, op Op) error {
 	if err != nil || killed == "" {
 		return err
 	}
-	return a.reportKill(ctx, c, op.Instance, "a rollback was waiting to restore the data, which discards its writes")
+	return a.reportKill(ctx, op.Instance, "a rollback was waiting to restore the data, which discards its writes")
 }

@@ -253,7 +253,7 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 			// It may be ready, or still has time.
 		case a.outlastsTimeout(s, i):
 			if wrong := isMisconfigured(s, err); !slow || wrong != reportedMisconfigured {
-				slow, reportedMisconfigured = a.reportSlowStart(ctx, i, limit, err, wrong), wrong
+				slow, reportedMisconfigured = a.reportSlowStart(ctx, i, err, wrong), wrong
 			}
 			wait, spared = suspectEvery, time.Now()
 		case time.Since(spared) < limit:
@@ -303,9 +303,9 @@ func (w *warmUp) interval() time.Duration {
 
 // reportSlowStart records that an instance has exceeded its start timeout, and reports
 // whether that succeeded.
-func (a *Agent) reportSlowStart(ctx context.Context, i state.Instance, limit time.Duration, check error, misconfigured bool) bool {
+func (a *Agent) reportSlowStart(ctx context.Context, i state.Instance, check error, misconfigured bool) bool {
 	c, _ := a.Replica.Current()
-	var cmd state.Command = state.ReportSlowStart{ID: i.ID, Reason: check.Error(), Misconfigured: misconfigured && c.Supports(stateformat.ExactDeploys)}
+	cmd := state.ReportSlowStart{ID: i.ID, Reason: check.Error(), Misconfigured: misconfigured && c.Supports(stateformat.ExactDeploys)}
 	err := a.report(ctx, cmd)
 	if err != nil && ctx.Err() == nil {
 		a.Log.WarnContext(ctx, "cannot report a slow start, retrying", "instance", i.Name, "err", err)

@@ -24,7 +24,7 @@ func (a *Agent) end(ctx context.Context, c state.Cluster, op Op) error {
 			}
 		} else if reason := killReason(op.Container); reason != "" && op.Instance.Phase == state.Draining {
 			// An earlier attempt, or an earlier daemon, began the stop.
-			if err := a.reportKill(ctx, c, op.Instance, reason); err != nil {
+			if err := a.reportKill(ctx, op.Instance, reason); err != nil {
 				return err
 			}
 		}

@@ -53,7 +53,7 @@ func (a *Agent) stop(ctx context.Context, c state.Cluster, op Op, beforeSignal f
 	if err != nil || reason == "" {
 		return err
 	}
-	return a.reportKill(ctx, c, op.Instance, reason)
+	return a.reportKill(ctx, op.Instance, reason)
 }
 
 // stopContainer stops a container and returns why it was killed, or "" if it exited
@@ -88,9 +88,8 @@ func killReason(k Container) string {
 	return "it received SIGKILL while it was stopping; if its grace period ran out, raise stop_grace_period"
 }
 
-func (a *Agent) reportKill(ctx context.Context, c state.Cluster, i state.Instance, reason string) error {
-	kill := state.ReportKill{ID: i.ID, Reason: reason}
-	return a.report(ctx, kill)
+func (a *Agent) reportKill(ctx context.Context, i state.Instance, reason string) error {
+	return a.report(ctx, state.ReportKill{ID: i.ID, Reason: reason})
 }
 
 // resignal keeps a database from sitting out its long grace period, until ctx is canceled.

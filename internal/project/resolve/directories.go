@@ -159,7 +159,7 @@ func (h *Host) sendsDirectory(b *state.Bundle, path string) bool {
 
 // checkOutgrown returns an error if a client cannot send its copy of something that the revision stores.
 // The deploy would keep the cluster's outdated copy.
-func (h *Host) checkOutgrown(c state.Cluster, b state.Bundle, in state.Inputs) error {
+func (h *Host) checkOutgrown(b state.Bundle, in state.Inputs) error {
 	if b.Checkout == nil {
 		return nil
 	}

@@ -405,8 +405,7 @@ func variableOf(spec state.Spec, name string) (state.Variable, bool) {
 }
 
 // trace sets the provenance of the next revision's inputs. It returns an error if the client's values
-// would replace newer ones. A client's values always win in a preview, which follows its branch, and until all
-// hosts can record provenance.
+// would replace newer ones. A client's values always win in a preview, which follows its branch.
 func (t *tracer) trace(in *state.Inputs) error {
 	if t.side.Preview {
 		return nil

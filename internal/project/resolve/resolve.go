@@ -182,7 +182,7 @@ func (h *Host) Resolve(ctx context.Context, c state.Cluster, text []byte, b *sta
 	warnings = append(warnings, undelivered...)
 	if b != nil {
 		notes, err := h.unsent(*b, *spec.Inputs)
-		if err = errors.Join(err, h.checkOutgrown(c, *b, *spec.Inputs)); err != nil {
+		if err = errors.Join(err, h.checkOutgrown(*b, *spec.Inputs)); err != nil {
 			return spec, nil, err
 		}
 		warnings = slices.Concat(warnings, notes, h.stillWritable(c.Spec, b, *spec.Inputs))
