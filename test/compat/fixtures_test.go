@@ -74,6 +74,7 @@ func fixtures() []fixture {
 		{"v21", 21, "37fc6abd", 6, 3, true, "369bae65516b568a"},
 		{"v22", 22, "5c4f76e5", 6, 3, true, "7993fee33209fd01"},
 		{"v23", 23, "15bd1fec", 6, 3, true, "d33436c6bfc15039"},
+		{"v24", 24, "852fed46", 6, 3, true, "8b087a977855df40"},
 	}
 }
 
