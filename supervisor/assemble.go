@@ -64,6 +64,7 @@ func (s *Daemon) assemble(ctx context.Context, m *membership.Record) (err error)
 	routes := &balance.DirectRoutes{Host: o.Host, Network: balance.Kernel{}, Inspect: s.engine.Inspect, Log: o.Log}
 	s.assembleHost(p, routes)
 	own := s.relays()
+	s.system.RunContainer = func(ctx context.Context) error { return relays.Checks{Relays: own}.RunFor(ctx, 5*time.Second) }
 	s.data = docker.NewData(s.engine, own.Image)
 	parts := s.nodeParts(self, p, routes, own)
 	parts.Removal = s.removalSteps()

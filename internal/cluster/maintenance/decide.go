@@ -125,6 +125,9 @@ func Waiting(v problems.View) string {
 		return "the host has not returned from its reboot"
 	case state.MaintenanceChecking:
 		why := cmp.Or(unreported(v), unhealthy(v, []string{h.Name}), resuming(c), plan.MissingProof(c, v.Now), staleArchive(c, m.Since))
+		if why == "" && v.Facts[h.Name].System.Untried && plan.ProofNeedsContainer(c, v.Now) {
+			return "no test container has run on " + h.Name
+		}
 		if why == "" && v.Now.Sub(m.Since) < settleTime {
 			return "the host has only just returned"
 		}

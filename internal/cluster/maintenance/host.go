@@ -11,6 +11,7 @@ import (
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/internal/cluster/follow"
+	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/decide/problems"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -20,6 +21,8 @@ type System interface {
 	Facts() problems.System
 	// Works reports whether Docker and nginx respond.
 	Works() bool
+	// TryContainer runs a test container for a few seconds. Its success clears Untried in the facts.
+	TryContainer(ctx context.Context) error
 	Updater
 	Rebooter
 }
@@ -60,11 +63,15 @@ type Host struct {
 func (h Host) Step(ctx context.Context, c state.Cluster) follow.Next {
 	self, _ := c.Hosts.Get(h.Name)
 	involved := c.Maintenance.Holds(h.Name) || self.AutoResume || self.Reboot.InProgress()
+	step := h.advance
+	if m := c.Maintenance; !involved && m.Phase == state.MaintenanceChecking && m.Host() == h.Name {
+		involved, step = true, h.prove
+	}
 	if !involved {
 		return follow.Next{}
 	}
 	next := follow.Tick(time.Second)
-	if err := h.advance(ctx, c, self); err != nil && ctx.Err() == nil && !errors.Is(err, state.ErrRefused) {
+	if err := step(ctx, c, self); err != nil && ctx.Err() == nil && !errors.Is(err, state.ErrRefused) {
 		h.Log.WarnContext(ctx, "a step of the maintenance failed, retrying", "err", err)
 	}
 	return next
@@ -105,6 +112,26 @@ func (h Host) advance(ctx context.Context, c state.Cluster, self state.Host) err
 		end.Error = u.Failure
 	}
 	return h.Cluster.Propose(ctx, end)
+}
+
+// prove runs a test container if no instance can show that this host works, and fails the round if the container
+// keeps failing. The leader reports a Docker that does not respond.
+func (h Host) prove(ctx context.Context, c state.Cluster, _ state.Host) error {
+	if !h.System.Facts().Untried || !plan.ProofNeedsContainer(c, h.Cluster.Now()) {
+		return nil
+	}
+	const attempts, pause = 3, 5 * time.Second
+	for n := 1; h.System.Works(); n++ {
+		err := h.System.TryContainer(ctx)
+		if err == nil || ctxtime.Sleep(ctx, pause) != nil {
+			break
+		}
+		if n == attempts {
+			why := fmt.Sprintf("the host does not work after its reboot: a test container failed %d times in a row: %s", n, text.Error(err, maxError))
+			return h.Cluster.Propose(ctx, state.AdvanceMaintenance{ID: c.Maintenance.ID, Host: h.Name, Phase: c.Maintenance.Phase, Error: why})
+		}
+	}
+	return nil
 }
 
 // maxError limits the length of an error in the state.

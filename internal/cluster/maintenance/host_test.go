@@ -28,7 +28,9 @@ type fakeSystem struct {
 	did                            []string
 }
 
-func (f *fakeSystem) Facts() problems.System                         { return problems.System{Boot: f.boot} }
+func (f *fakeSystem) Facts() problems.System           { return problems.System{Boot: f.boot} }
+func (*fakeSystem) TryContainer(context.Context) error { return errors.ErrUnsupported }
+
 func (f *fakeSystem) Works() bool                                    { return !f.broken }
 func (f *fakeSystem) Update(context.Context, uint64) (Update, error) { return f.update, nil }
 func (f *fakeSystem) Rebooting(context.Context) (bool, error)        { return f.rebooting, nil }

@@ -21,7 +21,7 @@ import (
 // This file describes, updates and reboots this host. The daemon's sandbox allows neither an update
 // nor a reboot, so systemd carries out both.
 
-// OSOptions configures a Machine.
+// OSOptions configures an OS.
 type OSOptions struct {
 	// Root is the root of the file system.
 	Root string
@@ -29,15 +29,18 @@ type OSOptions struct {
 	Service bool
 	// Docker returns Docker's version.
 	Docker func(context.Context) (string, error)
-	// Responds implements maintenance.System.Works.
+	// Responds implements System.Works.
 	Responds func() bool
-	Log      *slog.Logger
+	// RunContainer runs a test container for a few seconds.
+	RunContainer func(context.Context) error
+	Log          *slog.Logger
 }
 
-// OS implements maintenance.System.
+// OS implements System.
 type OS struct {
 	OSOptions
 	facts atomic.Pointer[problems.System]
+	tried atomic.Bool
 }
 
 // NewOS returns this host. Call Run to keep its facts current.
@@ -75,10 +78,21 @@ func (m *OS) boot() string {
 	return id
 }
 
-// Facts implements maintenance.System.
-func (m *OS) Facts() problems.System { return *m.facts.Load() }
+// Facts implements System.
+func (m *OS) Facts() problems.System {
+	facts := *m.facts.Load()
+	facts.Untried = !m.tried.Load()
+	return facts
+}
 
-// Works implements maintenance.System.
+// TryContainer implements System.
+func (m *OS) TryContainer(ctx context.Context) error {
+	err := m.RunContainer(ctx)
+	m.tried.Store(err == nil)
+	return err
+}
+
+// Works implements System.
 func (m *OS) Works() bool { return m.Responds() }
 
 // Step refreshes the facts.
@@ -127,7 +141,7 @@ func run(ctx context.Context, argv ...string) (string, error) {
 	return out, nil
 }
 
-// StartUpdate implements maintenance.System. The unit remains after its command, so its result can be read.
+// StartUpdate implements System. The unit remains after its command, so its result can be read.
 func (m *OS) StartUpdate(ctx context.Context, round uint64, argv []string) error {
 	// The daemon's runtime directory would be removed if the update restarted the daemon.
 	aptConfig := m.path("run/supervisord-apt.conf")
@@ -151,7 +165,7 @@ func (m *OS) StartUpdate(ctx context.Context, round uint64, argv []string) error
 	return err
 }
 
-// Update implements maintenance.System.
+// Update implements System.
 func (m *OS) Update(ctx context.Context, round uint64) (Update, error) {
 	if m.Facts().Boot == "" {
 		return Update{}, nil
@@ -188,13 +202,13 @@ func parseUpdate(name, properties string) (u Update) {
 	return u
 }
 
-// Reboot implements maintenance.System.
+// Reboot implements System.
 func (m *OS) Reboot(ctx context.Context) error {
 	_, err := run(ctx, "systemctl", "--no-block", "--job-mode=replace-irreversibly", "start", "reboot.target")
 	return err
 }
 
-// Rebooting implements maintenance.System.
+// Rebooting implements System.
 func (m *OS) Rebooting(ctx context.Context) (bool, error) {
 	return m.reaches(ctx, "reboot.target", "kexec.target")
 }

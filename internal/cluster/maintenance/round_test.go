@@ -224,10 +224,10 @@ func TestRoundWaitsForAnInstanceOnTheHost(t *testing.T) {
 	expect("failures on another host", "", emptyC, failures(3, "a", 0))
 	expect("failures before the reboot", "", emptyC, failures(3, "c", time.Hour))
 	expect("an operator has drained the host", "next phase", emptyC, drainC)
-	worker := func(s *scene) { s.Web.Update.StopFirst, s.Web.Ingress = true, nil }
-	expect("a move would interrupt a site", "next phase", emptyC, worker, func(s *scene) { s.Web.Ingress = &lbconfig.Ingress{} })
-	expect("only a worker that stops first can move", "", emptyC, worker)
-	expect("that worker has failed once", "web failed: exit 1", emptyC, worker, failures(1, "c", 0))
+	expect("a move would interrupt the service", "next phase", emptyC, func(s *scene) { s.Web.Update.StopFirst = true })
+	untried := func(s *scene) { s.facts["c"].System.Untried = true }
+	expect("an instance needs no test container", "next phase", untried)
+	expect("no test container has run instead", "", emptyC, untried, func(s *scene) { s.Web.Update.StopFirst = true })
 	expect("nothing fits", "next phase", emptyC, func(s *scene) { s.Web.Container.Resources.MemoryReservation = s.C.Memory + 1 })
 }
 

@@ -15,18 +15,23 @@ const (
 	// steadyFor is how long an instance must have been ready. Without a health check, an instance is ready
 	// even if it is about to exit.
 	steadyFor = 5 * time.Second
-	// attempts is the number of failed moves that fail the round. A stop-first service has one, because each interrupts it.
+	// attempts is the number of failed moves that fail the round.
 	attempts = 3
 )
 
 // MissingProof returns what the round's current host has yet to show, or "". A host that has no instance
-// and can take none has nothing to show.
+// and can take none runs a test container instead.
 func MissingProof(c state.Cluster, now time.Time) string {
 	host := c.Maintenance.Host()
 	if isProven(c, host, now) || (!isOccupied(c, host) && ProofCandidate(c) == "") {
 		return ""
 	}
 	return "no instance has become ready on " + host
+}
+
+// ProofNeedsContainer reports whether the round's current host must run a test container, because no instance can prove it.
+func ProofNeedsContainer(c state.Cluster, now time.Time) bool {
+	return c.Maintenance.Phase == state.MaintenanceChecking && ProofNeedsInstance(c, now) && ProofCandidate(c) == ""
 }
 
 // ProofNeedsInstance reports whether an instance must move to the round's current host.
@@ -39,13 +44,7 @@ func ProofNeedsInstance(c state.Cluster, now time.Time) bool {
 func ProofFailure(c state.Cluster, now time.Time) string {
 	f, _ := c.Failures.Get(ProofCandidate(c))
 	sinceReboot := f.Host == c.Maintenance.Host() && f.Last.After(c.Maintenance.Since)
-	if !sinceReboot || !ProofNeedsInstance(c, now) {
-		return ""
-	}
-	if c.Main().Spec.Services[f.Service].Update.StopFirst {
-		return fmt.Sprintf("%s failed: %s", f.Service, f.Reason)
-	}
-	if f.Count < attempts {
+	if !sinceReboot || f.Count < attempts || !ProofNeedsInstance(c, now) {
 		return ""
 	}
 	return fmt.Sprintf("%s failed %d times in a row: %s", f.Service, f.Count, f.Reason)
@@ -80,19 +79,17 @@ func ProofCandidate(c state.Cluster) string {
 	}
 	c = c.Main()
 	h, _ := c.Hosts.Get(c.Maintenance.Host())
-	var checked, unchecked, interrupted []string
+	var checked, unchecked []string
 	for name, s := range c.Spec.Services {
 		switch {
 		case !isRunning(c, s) || !canProve(c, s, h):
-		case s.Update.StopFirst:
-			interrupted = append(interrupted, name)
 		case s.Ingress != nil || s.Container.Healthcheck != nil:
 			checked = append(checked, name)
 		default:
 			unchecked = append(unchecked, name)
 		}
 	}
-	for _, names := range [][]string{checked, unchecked, interrupted} {
+	for _, names := range [][]string{checked, unchecked} {
 		if len(names) > 0 {
 			return slices.Min(names)
 		}
@@ -109,10 +106,10 @@ func isRunning(c state.Cluster, s state.Service) bool {
 	return !slices.ContainsFunc(slices.Collect(c.Replicas(s.Name)), state.Instance.IsAdopted)
 }
 
-// canProve reports whether an instance of a service can move to an empty host without taking a site down.
+// canProve reports whether an instance of a service can start on an empty host before another instance stops.
 func canProve(c state.Cluster, s state.Service, h state.Host) bool {
 	placedFreely := !s.Global && s.SidecarOf() == ""
-	if !placedFreely || (s.Update.StopFirst && s.Ingress != nil) || !s.Eligible(h) {
+	if !placedFreely || s.Update.StopFirst || !s.Eligible(h) {
 		return false
 	}
 	var memory int64
@@ -126,22 +123,14 @@ func canProve(c state.Cluster, s state.Service, h state.Host) bool {
 }
 
 // proveHost moves an instance to a host that would stay empty after its maintenance. The old instance
-// serves until the new instance has proven the host, unless the service stops first.
+// serves until the new instance has proven the host.
 func (r *round) proveHost(s state.Service, want int) {
 	if ProofCandidate(r.Cluster) != s.Name || r.count(s).outdated > 0 {
 		return
 	}
 	host := r.Cluster.Maintenance.Host()
 	why := "host " + host + " must run an instance after its maintenance"
-	n := r.count(s)
-	complete := n.active == want && n.ready == want
-	mayMove := ProofNeedsInstance(r.Cluster, r.Now) && r.mayTry(s, host)
-	// A stop-first service gets its turn when the instance that has made way is gone.
-	hasTurn := complete
-	if s.Update.StopFirst {
-		hasTurn = n.active < want && r.leaving(s) == 0
-	}
-	if mayMove && hasTurn {
+	if ProofNeedsInstance(r.Cluster, r.Now) && r.mayTry(s, host, want) {
 		r.placeOn(s, host, why)
 	}
 	arrived := false
@@ -153,19 +142,19 @@ func (r *round) proveHost(s state.Service, want int) {
 			elsewhere[i.Host]++
 		}
 	}
-	isSurplus := arrived && r.count(s).active == want+1
-	makesWay := s.Update.StopFirst && mayMove && complete
-	if len(elsewhere) > 0 && (isSurplus || makesWay) {
+	if arrived && len(elsewhere) > 0 && r.count(s).active == want+1 {
 		old := nextToMove(r.draft, s, elsewhere)
 		r.moving[old.ID] = why
 		r.rebalancing[old.ID] = why
 	}
 }
 
-// mayTry reports whether a service may start an instance on a host now.
-func (r *round) mayTry(s state.Service, host string) bool {
+// mayTry reports whether a service is complete, and may start one more instance on a host now.
+func (r *round) mayTry(s state.Service, host string, want int) bool {
+	n := r.count(s)
+	complete := n.active == want && n.ready == want
 	failedRecently := avoided(r.Cluster, s.Name, r.Now) == host || r.backoff(s) != ""
-	return !failedRecently && r.free[host].lacks(r.withSidecars(s), "") == ""
+	return complete && !failedRecently && r.free[host].lacks(r.withSidecars(s), "") == ""
 }
 
 // awaitsProof reports whether a service retains its one surplus instance, because the replacement is on

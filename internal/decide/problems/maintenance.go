@@ -25,6 +25,8 @@ type System struct {
 	Boot string `json:"boot,omitempty"`
 	// RebootDue is when an update started to need a reboot, or zero.
 	RebootDue time.Time `json:"reboot_due,omitzero"`
+	// Untried is set until the daemon has run a test container.
+	Untried bool `json:"untried,omitempty"`
 }
 
 // rebootPatience is how long a reboot may be due before that is a problem.

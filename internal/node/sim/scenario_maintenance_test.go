@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path"
@@ -54,6 +55,8 @@ type simSystem struct {
 	rebooting int
 	updates   map[uint64]simUpdate
 	harmed    bool
+	// tried is the number of the last boot in which a test container has run, plus 1.
+	tried int
 }
 
 type simUpdate struct {
@@ -65,8 +68,19 @@ type simUpdate struct {
 func (s *simSystem) boot() int { return s.w.machines[s.host].boots }
 
 func (s *simSystem) Facts() (f problems.System) {
-	s.w.locked(func() { f.Boot = fmt.Sprint("boot ", s.boot()) })
+	s.w.locked(func() { f.Boot, f.Untried = fmt.Sprint("boot ", s.boot()), s.tried != s.boot()+1 })
 	return f
+}
+
+func (s *simSystem) TryContainer(context.Context) (err error) {
+	s.w.locked(func() {
+		if s.harmed {
+			err = errors.New("it exited immediately")
+		} else {
+			s.tried = s.boot() + 1
+		}
+	})
+	return err
 }
 
 func (s *simSystem) Works() bool {
@@ -380,9 +394,9 @@ func TestSimMaintenanceProvesEachHost(t *testing.T) {
 	testProofOfHosts(t, composeKeys{"services.web.expose": "[80]"}, 3, "web failed 3 times")
 }
 
-// An instance without clients stops before its replacement starts.
+// An instance without clients stops before its replacement starts, so it does not move.
 func TestSimMaintenanceProvesEachHostWithALoneWorker(t *testing.T) {
-	testProofOfHosts(t, nil, 1, "web failed: ")
+	testProofOfHosts(t, nil, 0, "a test container failed 3 times")
 }
 
 func testProofOfHosts(t *testing.T, keys composeKeys, failures int, reason string) {

@@ -1,6 +1,7 @@
 package relays
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"github.com/docker/docker/client"
 	"github.com/docker/go-connections/nat"
 
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/host/docker"
 	"github.com/supervisord/supervisord/internal/host/network"
 )
@@ -32,7 +34,7 @@ const (
 	labelCheck = "io.supervisord.check"
 )
 
-// Checks runs the containers of a rehearsal of the host pool.
+// Checks runs the containers of a rehearsal of the host pool, and of a host after its maintenance.
 type Checks struct{ Relays *Engine }
 
 func (c Checks) spec(image string, args ...string) docker.HelperSpec {
@@ -86,6 +88,15 @@ func (c Checks) TryImage(ctx context.Context, image string) error {
 	return c.Relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
 		return withContainer(ctx, api, c.spec(image), func(string) error { return nil })
 	})
+}
+
+// RunFor returns an error unless a container with a published port starts, and still runs after d.
+func (c Checks) RunFor(ctx context.Context, d time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, d+checkTimeout)
+	defer cancel()
+	var slept error
+	err := c.Listen(ctx, netip.MustParseAddrPort("127.0.0.1:0"), func(netip.AddrPort) { slept = ctxtime.Sleep(ctx, d) })
+	return cmp.Or(slept, err)
 }
 
 // Listen calls use while a container accepts and closes connections at an instance port of the gateway's
