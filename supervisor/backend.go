@@ -22,6 +22,9 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
+// hostBackend has the methods of the API that concern this host, which are not part of the stable Daemon.
+type hostBackend struct{ *Daemon }
+
 // backend returns the daemon's implementation of the API.
 func (s *Daemon) backend() server.Backend {
 	n := s.node
@@ -29,15 +32,15 @@ func (s *Daemon) backend() server.Backend {
 	previews := previewBackend{n.Releases, s.pins()}
 	return server.Backend{
 		ClusterBackend:   n.Cluster,
-		HostBackend:      s,
+		HostBackend:      hostBackend{s},
 		InstanceBackend:  instances.All{Host: s.options.Host, Local: s.instances(), Peers: n.Peers},
 		ReleaseBackend:   releases,
 		AdoptionBackend:  n.Candidates,
 		TaskBackend:      n.Orders(),
 		LocationBackend:  n.Orders(),
 		CertBackend:      certs.NewAdmin(n.Certs),
-		HelperBackend:    s,
-		TokenBackend:     s,
+		HelperBackend:    hostBackend{s},
+		TokenBackend:     hostBackend{s},
 		CacheBackend:     s.caches(),
 		HistoryBackend:   s.allHistory(),
 		NotifyBackend:    n.Notifier,
@@ -68,7 +71,7 @@ func (s *Daemon) pullOverview() images.Overview {
 }
 
 // Local implements api.HostBackend.
-func (s *Daemon) Local() api.Local {
+func (s hostBackend) Local() api.Local {
 	n := s.node
 	round := n.Round()
 	own := n.OwnHealth()
@@ -89,7 +92,7 @@ func (s *Daemon) Local() api.Local {
 }
 
 // Reports implements api.HostBackend.
-func (s *Daemon) Reports() []api.HealthReport { return s.health.Reports() }
+func (s hostBackend) Reports() []api.HealthReport { return s.health.Reports() }
 
 // raft returns this host's Raft status.
 func (s *Daemon) raft() api.Raft {
@@ -125,7 +128,7 @@ func membersOf(store *raftstore.Store) []api.Member {
 }
 
 // NewToken implements api.TokenBackend.
-func (s *Daemon) NewToken(ctx context.Context, ttl time.Duration, hosts int) (api.NewToken, error) {
+func (s hostBackend) NewToken(ctx context.Context, ttl time.Duration, hosts int) (api.NewToken, error) {
 	if s.member == nil {
 		return api.NewToken{}, api.ErrClosedCluster
 	}

@@ -20,7 +20,7 @@ func (s *Daemon) helperParts(own *relays.Engine) *node.HelperParts {
 }
 
 // RenewHelpers implements api.HelperBackend.
-func (s *Daemon) RenewHelpers(ctx context.Context) (api.HelperRenewal, error) {
+func (s hostBackend) RenewHelpers(ctx context.Context) (api.HelperRenewal, error) {
 	replaced, kept, err := s.node.Helpers.Renew(ctx)
 	return api.HelperRenewal{Replaced: replaced, Kept: kept}, err
 }

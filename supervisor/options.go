@@ -10,6 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	// Schedules name time zones, which a host may lack.
+	"runtime/debug"
+	_ "time/tzdata"
 
 	"github.com/supervisord/supervisord/internal/cluster/membership"
 	"github.com/supervisord/supervisord/internal/cluster/replica"
@@ -71,7 +74,7 @@ type Options struct {
 	Nginx          NginxOptions
 	// Idle is called when the daemon becomes idle or busy. It may be nil.
 	Idle func(idle bool)
-	// Version is the version that the daemon reports.
+	// Version is the version that the daemon reports. Hosts compare their states only if it is equal.
 	Version string
 	Log     *slog.Logger
 	// Getenv reads the environment, for the compose file's variables and
@@ -130,6 +133,7 @@ func DefaultOptions() Options {
 			ListenTLS: []string{"443"},
 			Challenge: "127.0.0.1:9372",
 		},
+		Version: moduleVersion(),
 		Log:     slog.Default(),
 		Getenv:  os.Getenv,
 		Environ: os.Environ(),
@@ -250,4 +254,16 @@ func loopback(address string) error {
 		return errors.New("expected a loopback address, such as 127.0.0.1:9371")
 	}
 	return nil
+}
+
+// moduleVersion returns the version of this module in a program that embeds the daemon, or "".
+func moduleVersion() string {
+	if build, ok := debug.ReadBuildInfo(); ok {
+		for _, m := range build.Deps {
+			if m.Path == "github.com/supervisord/supervisord" {
+				return m.Version
+			}
+		}
+	}
+	return ""
 }

@@ -7,8 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
-	// Embed time zone data so that schedules also work on hosts without it.
-	_ "time/tzdata"
 
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/commands"
 )

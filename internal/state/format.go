@@ -56,12 +56,15 @@ func (c Cluster) CanPropose(cmd Command) error {
 	return fmt.Errorf("%s: %w: %s", Kind(cmd), ErrOlderHosts, strings.Join(older, ", "))
 }
 
-// CheckRegistrations rejects a host below stateformat.Floor, whose registration would stop all other commands.
-// Apply cannot reject it, because old logs have such registrations.
-func CheckRegistrations(cmds []Command) error {
+// CanAccept is CanPropose for the commands that another host has sent to the leader. It also rejects a host below
+// stateformat.Floor, whose registration would stop all other commands. Apply cannot, because old logs have such registrations.
+func (c Cluster) CanAccept(cmds []Command) error {
 	for _, cmd := range cmds {
 		if h, ok := cmd.(RegisterHost); ok && h.Format < stateformat.Floor {
 			return fmt.Errorf("host %s runs %s, but this cluster needs %s or later; upgrade it", h.Name, h.Version, stateformat.FloorVersion)
+		}
+		if err := c.CanPropose(cmd); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -71,7 +74,7 @@ func CheckRegistrations(cmds []Command) error {
 // the floor accepts only the commands that lead to that host's upgrade or removal.
 func formatOf(cmd Command) int {
 	switch cmd := cmd.(type) {
-	case RegisterHost, LoseHost, HostReturned, RemoveHost:
+	case RegisterHost, RemoveHost:
 		return contentFormat(reflect.ValueOf(cmd))
 	case InProject:
 		return formatOf(cmd.Command)

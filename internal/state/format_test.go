@@ -51,16 +51,22 @@ func TestNewCommandsAndFieldsWaitForTheLastHost(t *testing.T) {
 func TestHostBelowTheFloorCanBeUpgradedOrRemoved(t *testing.T) {
 	l := withFormat(t, 0)
 	upgraded := state.RegisterHost{Name: "a", Format: state.Format}
-	for _, cmd := range []state.Command{upgraded, state.LoseHost{Name: "a"}, state.HostReturned{Name: "a"}, state.RemoveHost{Name: "a"}} {
+	for _, cmd := range []state.Command{upgraded, state.RemoveHost{Name: "a"}} {
 		if err := l.CanPropose(cmd); err != nil {
 			t.Error(err)
+		}
+	}
+	// Nothing could replace the instances that a loss fails, or roll out a spec.
+	for _, cmd := range []state.Command{state.LoseHost{Name: "a"}, state.SetSpec{}} {
+		if err := l.CanAccept([]state.Command{cmd}); !errors.Is(err, state.ErrOlderHosts) {
+			t.Errorf("%s: got %v", state.Kind(cmd), err)
 		}
 	}
 }
 
 func TestHostBelowTheFloorCannotRegister(t *testing.T) {
 	for format, rejected := range map[int]bool{0: true, stateformat.Floor - 1: true, stateformat.Floor: false} {
-		err := state.CheckRegistrations([]state.Command{state.Gone{}, state.RegisterHost{Name: "b", Format: format}})
+		err := withFormat(t, state.Format).CanAccept([]state.Command{state.Gone{}, state.RegisterHost{Name: "b", Format: format}})
 		if (err != nil) != rejected {
 			t.Errorf("format %d: %v", format, err)
 		}

@@ -107,7 +107,8 @@ func (c *Cluster) Accept(ctx context.Context, proposal []byte) (exchange.Receipt
 	if err != nil {
 		return exchange.Receipt{}, err
 	}
-	if err := state.CheckRegistrations(p.Commands); err != nil {
+	now, _ := c.Current()
+	if err := now.CanAccept(p.Commands); err != nil {
 		return exchange.Receipt{}, err
 	}
 	data, err := state.Encode(c.stamp(p))

@@ -139,7 +139,7 @@ func tooOldHosts(v View) (all []Problem) {
 		all = append(all, Problem{
 			Key: HostTooOld, Severity: state.SeverityError, Subject: AboutHost.Subject(h.Name),
 			Summary: fmt.Sprintf("%s runs %s, which is older than %s, so nothing is deployed, scaled or replaced", h.Name, h.Version, stateformat.FloorVersion),
-			Hint:    "install this version on " + h.Name + "; if that host is gone, run supervisord hosts remove " + h.Name,
+			Hint:    "install this version on " + h.Name + "; if that host is gone, run supervisord hosts remove --force " + h.Name,
 		})
 	}
 	return all

@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
@@ -179,14 +180,14 @@ func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.watch(ctx) })
 	g.Go(func() error {
-		if err := a.await(ctx, func() bool { return a.cutOff() == nil || a.hasBorrowed() }); err != nil {
+		if err := a.await(ctx, func() bool { return a.isConnected() || a.hasBorrowed() }); err != nil {
 			return err
 		}
 		g.Go(func() error { return newRouter(a).run(ctx) })
 		if a.Ping != nil {
 			g.Go(func() error { return a.reach.run(ctx, a) })
 		}
-		if err := a.await(ctx, func() bool { return a.cutOff() == nil }); err != nil {
+		if err := a.await(ctx, a.isConnected); err != nil {
 			return err
 		}
 		g.Go(func() error { return withoutEngine{a, map[string]int{}}.run(ctx) })
@@ -216,9 +217,12 @@ func (a *Agent) await(ctx context.Context, isTrusted func() bool) error {
 // stops nothing.
 var ErrCutOff = errors.New("this host has no contact with a leader; running containers are unaffected")
 
-// cutOff returns ErrCutOff if this host is partitioned, and nil otherwise.
+func (a *Agent) isConnected() bool { return a.Connected == nil || a.Connected() }
+
+// cutOff returns ErrCutOff if this host is partitioned, and nil otherwise. A cluster with a host below
+// the floor counts as a partition, because it commits no failure, so the agent must restart containers itself.
 func (a *Agent) cutOff() error {
-	if a.Connected != nil && !a.Connected() {
+	if c, _ := a.Replica.Current(); !a.isConnected() || !c.Supports(stateformat.Floor) {
 		return ErrCutOff
 	}
 	return nil

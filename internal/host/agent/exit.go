@@ -43,7 +43,7 @@ func (a *Agent) reportExit(ctx context.Context, c state.Cluster, op Op) error {
 		if err := ctxtime.Sleep(ctx, cancellationDelay); err != nil {
 			return err
 		}
-		if a.Connected != nil && !a.Connected() {
+		if !a.isConnected() {
 			// The event is waiting for a leader too, so the delay must start again.
 			return ErrCutOff
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/supervisord/supervisord/internal/host/agent"
 	"github.com/supervisord/supervisord/internal/host/agent/agenttest"
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 func behaving(b agenttest.Behaviour) agenttest.Options {
@@ -46,7 +47,7 @@ func (r *rig) remove(i state.Instance) {
 }
 
 func TestSlowStatefulInstanceIsReportedAndLeftRunning(t *testing.T) {
-	for _, format := range []int{5, state.Format} {
+	for _, format := range []int{stateformat.Floor, state.Format} {
 		onHost(t, behaving(agenttest.Behaviour{AnswersAfter: 10 * time.Minute}), agenttest.BalancerOptions{}, func(r *rig) {
 			r.state.must(t, state.RegisterHost{Name: "a", Address: "10.0.0.1", Format: format})
 			r.deploy("web", func(*state.Service) {})
@@ -224,6 +225,23 @@ func TestProcessKilledForMemoryIsReportedIfItsContainerSurvives(t *testing.T) {
 		}
 		if n := len(r.events(state.EventProcessKilled)); n < 18 || n > 30 {
 			t.Errorf("%d events in an hour of kills", n)
+		}
+	})
+}
+
+// The cluster commits no failure then, so nothing else would replace the instance.
+func TestCrashedContainerRestartsWhileAHostIsBelowTheFloor(t *testing.T) {
+	onHost(t, behaving(agenttest.Behaviour{}), agenttest.BalancerOptions{}, func(r *rig) {
+		i := r.ready("web", 1)
+		r.stop(nil)
+		r.state.must(t, state.RegisterHost{Name: "old", Address: "10.0.0.2", Format: stateformat.Floor - 1})
+		r.start()
+		time.Sleep(time.Minute)
+		r.engine.Crash(i.Container, 1)
+		time.Sleep(time.Minute)
+		all, err := r.engine.List(r.t.Context())
+		if err != nil || len(all) != 1 || all[0].ID != i.Container || !all[0].Running || r.phase(i.ID) != state.Ready {
+			t.Errorf("the instance is %q, and the containers are %+v: %v", r.phase(i.ID), all, err)
 		}
 	})
 }

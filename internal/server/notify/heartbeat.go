@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // heartbeatName is the heartbeat's name in the list of receivers. No real
@@ -24,7 +25,8 @@ func (s *Sender) heartbeat(ctx context.Context) {
 	for {
 		c, changed := s.Cluster.Current()
 		n := c.Spec.Notify
-		if n.HeartbeatFile != "" && time.Since(last) >= n.HeartbeatEvery {
+		// Below the floor, no alert can be raised, so only the missing heartbeat reaches an operator.
+		if n.HeartbeatFile != "" && time.Since(last) >= n.HeartbeatEvery && c.Supports(stateformat.Floor) {
 			last = time.Now()
 			err := s.beat(ctx, n.HeartbeatFile)
 			if ctx.Err() != nil {
