@@ -424,6 +424,12 @@ func TestReleaseFromBeforeStagesFinishes(t *testing.T) {
 	w.wantStage("web", "")
 	w.wants(w.round(), "pending migrate: waiting for migrate-1 to be removed", "pending web: waiting for migrate, which has not completed")
 	register(w, state.Format)
+	w.round()
+	w.gone()
+	w.round()
+	job := w.launch("migrate")
+	w.wants(w.round(), awaitsMigration)
+	w.must(state.Complete{ID: job.ID})
 	w.converge()
 	w.wantRunning("web", "v2:2")
 }
