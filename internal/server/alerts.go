@@ -23,7 +23,7 @@ func (v view) alerts() api.Alerts {
 			continue
 		}
 		a = wording.Alert(problems.Renewed(a, now))
-		body.Alerts = append(body.Alerts, api.Alert{a, problems.Silenced(v.Cluster, v.now, a.Subject, a.Key)})
+		body.Alerts = append(body.Alerts, api.Alert{Alert: a, Silenced: problems.Silenced(v.Cluster, v.now, a.Subject, a.Key)})
 	}
 	slices.SortStableFunc(body.Alerts, func(a, b api.Alert) int { return b.Since.Compare(a.Since) })
 	for s := range v.Silences.Values() {

@@ -216,7 +216,7 @@ func (s *server) purge(r *http.Request) (any, error) {
 		return nil, invalid("path %q: must start with a slash", body.Path)
 	}
 	hosts, err := s.backend.PurgeCache(r.Context(), name, body.Path)
-	return api.Purged{hosts}, err
+	return api.Purged{Hosts: hosts}, err
 }
 
 // checkCount returns an error if the hosts can never run a number of instances, because

@@ -262,7 +262,7 @@ func (s *server) certificates(r *http.Request) (any, error) {
 	for c := range v.HostCertificates.Values() {
 		if v.now.Before(c.Expires) {
 			_, member := v.HostOfServer(c.Server)
-			body.Certificates = append(body.Certificates, api.HostCertificate{c, member})
+			body.Certificates = append(body.Certificates, api.HostCertificate{HostCertificate: c, Member: member})
 		}
 	}
 	slices.SortFunc(body.Certificates, func(a, b api.HostCertificate) int {

@@ -84,7 +84,7 @@ func (s *server) hosts(r *http.Request) (any, error) {
 }
 
 func (s *server) services(r *http.Request) (any, error) {
-	return api.Services{s.view(r).services()}, nil
+	return api.Services{Services: s.view(r).services()}, nil
 }
 
 func (s *server) service(r *http.Request) (any, error) {

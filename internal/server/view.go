@@ -60,7 +60,7 @@ func (v view) spec() api.Spec {
 	}
 	for h := range v.Hosts.Values() {
 		if h.SpecError != "" && v.project == "" {
-			s.Problems = append(s.Problems, api.SpecProblem{h.Name, h.SpecError})
+			s.Problems = append(s.Problems, api.SpecProblem{Host: h.Name, Problem: h.SpecError})
 		}
 	}
 	return s

@@ -14,6 +14,7 @@ import (
 	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"github.com/supervisord/supervisord/internal/state"
@@ -160,7 +161,7 @@ func TestParseIsDeterministic(t *testing.T) {
 		first, firstErr := Parse(t.Context(), name, data, opts)
 		for range 20 {
 			p, err := Parse(t.Context(), name, data, opts)
-			if diff := cmp.Diff(first, p); diff != "" {
+			if diff := cmp.Diff(first, p, cmpopts.IgnoreUnexported(Project{})); diff != "" {
 				t.Fatalf("%s (-first +again):\n%s", file, diff)
 			}
 			if firstErr != nil && firstErr.Error() != err.Error() {

@@ -77,7 +77,7 @@ func TestSideProjectDoesNotDowngradeProduction(t *testing.T) {
 	spec := specWith("staging", state.Container{Named: "web:1", Image: staged.Image})
 	c.Projects = c.Projects.Put("staging", state.Project{Name: "staging", Spec: spec})
 	for newerBy, want := range map[time.Duration]state.Pin{-time.Hour: active.Pin, time.Hour: staged} {
-		p := Pins{Names: localTags{active.Pin.Image: active, "web:1": {staged, active.Created.Add(newerBy)}}}
+		p := Pins{Names: localTags{active.Pin.Image: active, "web:1": {Pin: staged, Created: active.Created.Add(newerBy)}}}
 		if got := p.repin(t.Context(), c, "web:1", active.Pin); got != want {
 			t.Errorf("staging's image is newer by %s: got %v, want %v", newerBy, got, want)
 		}

@@ -182,7 +182,7 @@ func compile(ctx context.Context) (program []byte, err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	binary := filepath.Join(dir, "server")
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", binary,
-		"github.com/supervisord/supervisord/supervisor/engine/enginetest/server")
+		"github.com/supervisord/supervisord/internal/host/docker/enginetest/server")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the test server: %w: %s", err, out)
