@@ -19,7 +19,6 @@ import (
 
 func TestUpgradeFromLatestRelease(t *testing.T) {
 	testenv.CI(t)
-	t.Parallel()
 	testUpgrade(t, releases.Latest(t), "")
 }
 
