@@ -114,9 +114,9 @@ services:
       max_body: 10m
       timeouts: {connect: 2s, read: 60s, send: 60s}
       static: [{path: /assets/, max_age: 24h}]
-      # How long a stopping instance has to finish in-flight requests
-      # (default 30s).
-      drain: 15s
+      # A stopping instance waits up to timeouts.read for its responses to start,
+      # and 30s for other connections. drain replaces both limits.
+      # drain: 2m
       # Ramp a new instance up to its full share of requests gradually.
       # slow_start: 30s
 
