@@ -23,7 +23,7 @@ func (s *Daemon) serveHosts(ctx context.Context) error {
 	s.serveInstances(calls)
 	calls.ServeFiles(s.files)
 	peer.Purge.Serve(calls, s.balance.Purge)
-	peer.Preflight.Serve(calls, s.engine.Preflight)
+	peer.Preflight.Serve(calls, s.preflightHere)
 	peer.Fingerprints.Serve(calls, func(_ context.Context, names []string) (map[string]state.Fingerprint, error) {
 		return s.project.host.Fingerprints(names), nil
 	})

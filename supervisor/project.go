@@ -84,9 +84,18 @@ func (s *Daemon) survey(ctx context.Context, h state.Host, names []string) (map[
 // preflight implements deploy.Releases.Preflight.
 func (s *Daemon) preflight(ctx context.Context, h state.Host, q preflight.Query) (preflight.Findings, error) {
 	if h.Name == s.options.Host || s.wire == nil {
-		return s.engine.Preflight(ctx, q)
+		return s.preflightHere(ctx, q)
 	}
 	return peer.Preflight.Call(ctx, peer.NewClient(s.wire.Client()), h.Peer, q)
+}
+
+// preflightHere responds to a query about this host.
+func (s *Daemon) preflightHere(ctx context.Context, q preflight.Query) (preflight.Findings, error) {
+	f, err := s.engine.Preflight(ctx, q)
+	if q.GRPC {
+		f.LacksGRPC = s.balance.LacksGRPC(ctx)
+	}
+	return f, err
 }
 
 // useKeys makes the replica encrypt revisions.

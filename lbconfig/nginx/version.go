@@ -1,10 +1,14 @@
 package nginx
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os/exec"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/supervisord/supervisord/lbconfig"
@@ -83,6 +87,25 @@ func (a *Applier) withVersionFeatures(cfg lbconfig.Config) lbconfig.Config {
 	// This depends only on the running nginx, because every version accepts the directive.
 	cfg.DefaultKeepalive = a.version.atLeast(1, 29, 7)
 	return cfg
+}
+
+// LacksGRPC returns the reason why nginx cannot serve gRPC, or "" if it can. Before version 1.19.5, nginx fails a call
+// whose server responds before the request has ended.
+func (h Host) LacksGRPC(ctx context.Context) (string, error) {
+	text, err := h.Version(ctx)
+	if err != nil {
+		// The status server exists only once nginx serves a configuration from this package.
+		output, failed := exec.CommandContext(ctx, cmp.Or(h.Binary, "nginx"), "-v").CombinedOutput()
+		if failed != nil {
+			return "", errors.Join(err, fmt.Errorf("running nginx -v: %w", failed))
+		}
+		_, text, _ = strings.Cut(string(output), "/")
+	}
+	v, err := parseVersion(text)
+	if err != nil || v.atLeast(1, 19, 5) {
+		return "", err
+	}
+	return fmt.Sprintf("protocol: grpc needs nginx 1.19.5 or later, not %d.%d.%d", v.major, v.minor, v.patch), nil
 }
 
 var newer = regexp.MustCompile(`unknown directive "(?:http2|keepalive_min_timeout)"`)

@@ -118,3 +118,25 @@ case $* in *bad) echo 'nginx: [emerg] unknown directive'; exit 1 ;; esac
 		t.Errorf("a bad file: %v", err)
 	}
 }
+
+func TestGRPCNeedsARecentNginx(t *testing.T) {
+	for _, tc := range []struct{ running, installed, lacks string }{
+		{"1.18.0", "1.22.1", "not 1.18.0"}, {"1.19.4", "", "not 1.19.4"}, {"1.19.5", "1.18.0", ""}, {"2.0.0", "", ""},
+		{"", "1.18.0 (Ubuntu)", "not 1.18.0"}, {"", "1.22.1", ""},
+	} {
+		h := nginx.Host{Status: freeAddress(t), Binary: filepath.Join(t.TempDir(), "nginx")}
+		if tc.running != "" {
+			h.Status = backend(t, tc.running)
+		}
+		if err := os.WriteFile(h.Binary, []byte("#!/bin/sh\necho 'nginx version: nginx/"+tc.installed+"' >&2\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if why, err := h.LacksGRPC(t.Context()); err != nil || !strings.HasSuffix(why, tc.lacks) || (why == "") != (tc.lacks == "") {
+			t.Errorf("%+v: got %q, %v", tc, why, err)
+		}
+	}
+	absent := nginx.Host{Status: freeAddress(t), Binary: filepath.Join(t.TempDir(), "nginx")}
+	if why, err := absent.LacksGRPC(t.Context()); why != "" || err == nil {
+		t.Errorf("without an nginx: %q, %v", why, err)
+	}
+}

@@ -52,7 +52,7 @@ const (
 	Image Stream[ImageQuery] = "image"
 	// Fingerprints identifies the host's copies of the named files and directories of the project.
 	Fingerprints Call[[]string, map[string]state.Fingerprint] = "fingerprints"
-	// Preflight responds to a query about the host's data and engine.
+	// Preflight responds to a query about the host's data, engine and nginx.
 	Preflight Call[preflight.Query, preflight.Findings] = "preflight"
 	// Candidates returns the containers that could be adopted: those of the spec's project, and the named ones.
 	Candidates Call[CandidatesQuery, []state.Candidate] = "candidates"

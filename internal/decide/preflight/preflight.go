@@ -1,5 +1,5 @@
 // Package preflight decides what a new revision must know from the hosts, and what follows from their responses:
-// where data is that precedes a service's first start, and which settings Docker would not enforce.
+// where data is that precedes a service's first start, and which settings Docker or nginx would not honor.
 package preflight
 
 import (
@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/lbconfig"
 )
 
 // Query is what a host is asked before a revision is committed.
@@ -19,11 +20,13 @@ type Query struct {
 	Storage []state.Mount `json:"storage,omitempty"`
 	// Changed has only the mounts, volumes and networks that the revision adds or changes on the host.
 	Changed state.Spec `json:"changed"`
+	// GRPC is set if the revision gives a service the protocol grpc, which every host's nginx must then serve.
+	GRPC bool `json:"grpc,omitempty"`
 }
 
 // IsEmpty reports whether there is nothing to ask.
 func (q Query) IsEmpty() bool {
-	return len(q.Projects)+len(q.Storage)+len(q.Changed.Services)+len(q.Changed.Volumes)+len(q.Changed.Networks) == 0
+	return !q.GRPC && len(q.Projects)+len(q.Storage)+len(q.Changed.Services)+len(q.Changed.Volumes)+len(q.Changed.Networks) == 0
 }
 
 // Findings is a host's response to a Query.
@@ -35,6 +38,8 @@ type Findings struct {
 	// Unenforced describes the settings without which a service would use other storage, or reach other networks,
 	// than the file specifies.
 	Unenforced []string `json:"unenforced,omitempty"`
+	// LacksGRPC is the reason why nginx cannot serve gRPC, if the query has asked.
+	LacksGRPC string `json:"lacks_grpc,omitempty"`
 }
 
 // Container is a container of docker compose.
@@ -59,7 +64,7 @@ type Revision struct {
 
 // QueryFor returns the query for a host.
 func (r Revision) QueryFor(h state.Host) Query {
-	q := Query{Dir: r.Dir, Changed: r.changedOn(h)}
+	q := Query{Dir: r.Dir, Changed: r.changedOn(h), GRPC: r.addsGRPC()}
 	for _, s := range r.newcomers() {
 		q.Projects = r.projects()
 		for _, m := range r.Cluster.NewStorage(r.Spec, s.Name) {
@@ -67,6 +72,17 @@ func (r Revision) QueryFor(h state.Host) Query {
 		}
 	}
 	return q
+}
+
+// addsGRPC returns the value of Query.GRPC. A site that already serves gRPC can still be deployed.
+func (r Revision) addsGRPC() bool {
+	isGRPC := func(s state.Service) bool { return s.Ingress != nil && s.Ingress.Protocol == lbconfig.ProtocolGRPC }
+	for name, s := range r.Spec.Services {
+		if isGRPC(s) && !isGRPC(r.Cluster.Spec.Services[name]) {
+			return true
+		}
+	}
+	return false
 }
 
 // changedOn returns the value of Query.Changed. It has no variables or files.

@@ -117,3 +117,17 @@ func TestUnchangedRevisionAsksNothing(t *testing.T) {
 		t.Errorf("the second query is %+v", q)
 	}
 }
+
+func TestOnlyANewGRPCSiteAsksAboutNginx(t *testing.T) {
+	const file = "services: {api: {image: %s, x-ingress: {internal: true, port: 80, protocol: %s}}}"
+	for _, tc := range []struct {
+		from, to string
+		asks     bool
+	}{{"http", "grpc", true}, {"grpc", "grpc", false}, {"grpc", "http", false}} {
+		r := revision(t, fmt.Sprintf(file, "new", tc.to))
+		r.Cluster.Spec = revision(t, fmt.Sprintf(file, "old", tc.from)).Spec
+		if q := r.QueryFor(state.Host{Name: "a"}); q.GRPC != tc.asks || q.IsEmpty() == tc.asks {
+			t.Errorf("from %s to %s, the query is %+v", tc.from, tc.to, q)
+		}
+	}
+}

@@ -122,6 +122,15 @@ const cacheDir = "/var/cache/nginx/supervisord"
 // are.
 func (b *Nginx) Uncounted() string { return b.currentApplier().Mode().Uncounted }
 
+// LacksGRPC returns the reason why nginx cannot serve gRPC, or "" if it can or its version is unknown.
+func (b *Nginx) LacksGRPC(ctx context.Context) string {
+	why, err := nginx.Host{Binary: b.Binary, Status: b.Status}.LacksGRPC(ctx)
+	if err != nil {
+		b.Log.WarnContext(ctx, "cannot check that nginx supports gRPC", "err", err)
+	}
+	return why
+}
+
 // Routing describes how instance changes reach nginx and why, and how many old
 // workers remain from reloads.
 func (b *Nginx) Routing() string {

@@ -96,7 +96,7 @@ type Releases struct {
 	// Survey identifies a host's copies of the named files and directories of the project. If it is
 	// nil, the mounts that are not part of a revision are not compared.
 	Survey func(ctx context.Context, h state.Host, names []string) (map[string]state.Fingerprint, error)
-	// Preflight asks a host about its data and its engine. It may be nil.
+	// Preflight asks a host about its data, engine and nginx. It may be nil.
 	Preflight func(ctx context.Context, h state.Host, q preflight.Query) (preflight.Findings, error)
 	// SideProjects returns what replaces Projects for a side project, and resolves its files into specs
 	// with qualified names. If it is nil, side projects cannot be deployed.

@@ -97,6 +97,9 @@ func (r *Releases) askHosts(ctx context.Context, revision preflight.Revision) (m
 func unenforcedError(found map[string]preflight.Findings) error {
 	var all []string
 	for _, host := range slices.Sorted(maps.Keys(found)) {
+		if why := found[host].LacksGRPC; why != "" {
+			return &exchange.Error{Status: http.StatusConflict, Message: "on " + host + ": " + why, Hint: "nothing was changed; upgrade nginx there"}
+		}
 		for _, message := range found[host].Unenforced {
 			all = append(all, "on "+host+": "+message)
 		}

@@ -93,3 +93,17 @@ func TestDeployChangesNothingIfAHostCannotBeAsked(t *testing.T) {
 		t.Errorf("revision %d is active after %q", c.Spec.Revision, got)
 	}
 }
+
+func TestDeployChangesNothingIfAnNginxLacksGRPC(t *testing.T) {
+	r, _ := deployer(t, "api")
+	r.Preflight = func(_ context.Context, _ state.Host, q preflight.Query) (f preflight.Findings, _ error) {
+		if q.GRPC {
+			f.LacksGRPC = "nginx is too old"
+		}
+		return f, nil
+	}
+	got := outcome(t, r, exchange.Deploy{Text: "services: {api: {image: api, x-ingress: {internal: true, port: 80, protocol: grpc}}}"})
+	if c, _ := r.Cluster.Current(); c.Spec.Revision != 0 || !strings.Contains(got, "on a: nginx is too old") {
+		t.Errorf("revision %d is active after %q", c.Spec.Revision, got)
+	}
+}
