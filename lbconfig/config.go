@@ -152,8 +152,8 @@ type Ingress struct {
 	StickyCookie string     `json:"sticky_cookie,omitempty"`
 	RateLimit    *RateLimit `json:"rate_limit,omitempty"`
 	CORS         *CORS      `json:"cors,omitempty"`
-	// Retry is RetryIdempotent or empty. If it is empty, a request is retried
-	// on another instance only if the first received none of it.
+	// Retry is RetryIdempotent or empty. If it is empty, a request that an
+	// instance has received is retried only if it is a GET or HEAD.
 	Retry string `json:"retry,omitempty"`
 	// MaxBody is the maximum request body size in bytes. 0 means nginx's
 	// default of 1 MiB.

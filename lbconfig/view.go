@@ -293,7 +293,8 @@ func ring(servers, leaving []Server) []next {
 	}
 	for n, s := range leaving {
 		// nginx rejects a map that has a key twice.
-		if !slices.ContainsFunc(all, func(known next) bool { return known.After == s.Address }) {
+		isOnly := len(servers) == 1 && s.Address == servers[0].Address
+		if !isOnly && !slices.ContainsFunc(all, func(known next) bool { return known.After == s.Address }) {
 			all = append(all, next{After: s.Address, Address: servers[n%len(servers)].Address})
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
-// patient is an instance that can fall sick. /bad always fails, /report is always slow, and /a.js always works.
+// patient is an instance that can fall sick. /bad and /drop always fail, /report is always slow, and /a.js always works.
 type patient struct {
 	fails, hangs, drops atomic.Bool
 	// got counts all requests, and hurt those that met the sickness.
@@ -48,6 +48,8 @@ func startWard(t *testing.T, instances int, edit ...func(*lbconfig.Site)) *ward 
 			case r.URL.Path == "/a.js":
 			case strings.HasPrefix(r.URL.Path, "/bad"):
 				out.WriteHeader(http.StatusInternalServerError)
+			case r.URL.Path == "/drop":
+				panic(http.ErrAbortHandler)
 			case r.URL.Path == "/report":
 				<-released
 			case p.hangs.Load():
@@ -194,6 +196,22 @@ func TestAvoidanceSparesGoodInstances(t *testing.T) {
 			}
 			w.visit(60, "/page")
 			spared("an outage")
+		})
+	}
+}
+
+func TestRetriesOfABadRequestTakeNoInstanceOut(t *testing.T) {
+	t.Parallel()
+	for name, edit := range siteVariants() {
+		t.Run(name, func(t *testing.T) {
+			w := startWard(t, 3, edit)
+			w.visit(60, "/page")
+			for range 60 {
+				w.get("/drop", 7)
+				if w.visit(2, "/a.js"); len(w.avoided()) > 0 {
+					t.Fatalf("nginx avoids %v", w.avoided())
+				}
+			}
 		})
 	}
 }

@@ -30,7 +30,7 @@ func counted(t testing.TB, n int, h func(w http.ResponseWriter, r *http.Request)
 // instance because of an application's responses or their latency.
 func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 	t.Parallel()
-	const timesOut = "slower than timeouts.read"
+	const timesOut, hangsUp = "slower than timeouts.read", "hangs up"
 	for _, tc := range []struct {
 		name string
 		fail func(w http.ResponseWriter, r *http.Request)
@@ -43,7 +43,7 @@ func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 		{"headers over the limit", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Large", strings.Repeat("x", 70<<10))
 		}, 502},
-		{"hangs up", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 502},
+		{hangsUp, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 502},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bothWays(t, func(t *testing.T, p *private) {
@@ -85,7 +85,11 @@ func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 					}
 				}
 				asking.Wait()
-				if failed.Load() != rounds {
+				attempts := int32(rounds)
+				if tc.name == hangsUp {
+					attempts *= 2
+				}
+				if failed.Load() != attempts {
 					t.Errorf("%d requests that fail were sent %d times", rounds, failed.Load())
 				}
 				for n := range ok {
@@ -105,19 +109,18 @@ func TestFailingPathDoesNotEjectInstance(t *testing.T) {
 	}
 }
 
-// A request that crashed one instance must not be retried and crash the next.
-func TestNoRetryAfterInstanceReceivedRequest(t *testing.T) {
+func TestRequestThatKillsCostsAtMostTwoInstances(t *testing.T) {
 	t.Parallel()
-	bothWays(t, testNoRetryAfterInstanceReceivedRequest)
+	bothWays(t, testRequestThatKillsCostsAtMostTwoInstances)
 }
 
-func testNoRetryAfterInstanceReceivedRequest(t *testing.T, p *private) {
+func testRequestThatKillsCostsAtMostTwoInstances(t *testing.T, p *private) {
 	die := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	servers, got := counted(t, 4, die)
 	once := site("once", servers...)
 	again := site("again", servers...)
 	again.Ingress.Retry = lbconfig.RetryIdempotent
-	p.serve(once, again)
+	p.serve(once, again, site("alone", servers[0]), site("gaps", servers[0], freeAddress(t), servers[1]))
 	sum := func() (n int32) {
 		for _, c := range got {
 			n += c.Swap(0)
@@ -128,7 +131,8 @@ func testNoRetryAfterInstanceReceivedRequest(t *testing.T, p *private) {
 		line, host string
 		want       int32
 	}{
-		{"GET /die", "once", 1}, {"POST /die", "once", 1}, {"DELETE /die", "once", 1},
+		{"GET /die", "once", 2}, {"HEAD /die", "once", 2}, {"POST /die", "once", 1}, {"PUT /die", "once", 1}, {"DELETE /die", "once", 1},
+		{"GET /die", "alone", 2}, {"POST /die", "alone", 1}, {"GET /die", "gaps", 2}, {"GET /die", "gaps", 2}, {"GET /die", "gaps", 2},
 		{"GET /die", "again", 2}, {"PUT /die", "again", 2}, {"POST /die", "again", 1}, {"PATCH /die", "again", 1},
 	} {
 		if a := p.do(tc.line, "Host: "+tc.host+".test"); a.StatusCode != 502 {
@@ -137,6 +141,76 @@ func testNoRetryAfterInstanceReceivedRequest(t *testing.T, p *private) {
 		if n := sum(); n != tc.want {
 			t.Errorf("%s of %s was sent to %d instances, want %d", tc.line, tc.host, n, tc.want)
 		}
+	}
+	withBody, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+p.public, strings.NewReader("body"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	withBody.Host = "once.test"
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(withBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err, n := response.Body.Close(), sum(); err != nil || n != 1 {
+		t.Errorf("a GET with a body was sent to %d instances: %v", n, err)
+	}
+}
+
+func TestGETsSurviveTheDeathOfTheirInstance(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		const requests = 30
+		var arrived, lost atomic.Int32
+		killed := make(chan struct{})
+		work := func(http.ResponseWriter, *http.Request) {
+			if arrived.Add(1) == requests {
+				close(killed)
+			}
+			select {
+			case <-killed:
+			case <-t.Context().Done():
+			}
+		}
+		victim := backend(t, "", func(w http.ResponseWriter, r *http.Request) {
+			work(w, r)
+			lost.Add(1)
+			panic(http.ErrAbortHandler)
+		})
+		p.serve(site("a", victim, backend(t, "", work), backend(t, "", work)))
+		var clients sync.WaitGroup
+		for range requests {
+			clients.Go(func() {
+				if a, err := p.try("GET /", "Host: a.test"); err != nil || a.StatusCode != http.StatusOK {
+					t.Errorf("invariant: a request was lost: %v, %v", a.Response, err)
+				}
+			})
+		}
+		if clients.Wait(); lost.Load() == 0 {
+			t.Error("the instance had no request")
+		}
+	})
+}
+
+func TestGETIsRetriedAfterAnAssetWasMissing(t *testing.T) {
+	t.Parallel()
+	p := startNginx(t)
+	p.change = append(p.change, withLua)
+	var attempts atomic.Int32
+	servers, _ := counted(t, 4, func(w http.ResponseWriter, _ *http.Request) {
+		switch attempts.Add(1) {
+		case 1:
+			w.WriteHeader(http.StatusNotFound)
+		case 2:
+			panic(http.ErrAbortHandler)
+		}
+	})
+	s := site("a", servers...)
+	for n := range s.Servers {
+		s.Servers[n].Definition = fmt.Sprint(n % 2)
+	}
+	p.serve(s)
+	if a := p.do("GET /a.js", "Host: a.test"); a.StatusCode != http.StatusOK || attempts.Load() != 3 {
+		t.Errorf("status %d after %d attempts", a.StatusCode, attempts.Load())
 	}
 }
 

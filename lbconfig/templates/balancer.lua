@@ -611,6 +611,10 @@ function M.again(name)
             end
         end
     end
+    -- The only instance may have lost just one worker or one idle connection.
+    if not chosen and tried[last] == "502" and (ngx.var.upstream_bytes_sent or ""):find("[1-9]") then
+        chosen = from
+    end
     if wants_asset(site) then
         chosen = for_asset(site, chosen)
     end

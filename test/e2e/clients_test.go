@@ -70,7 +70,7 @@ func TestClientsAreIsolatedFromFailures(t *testing.T) {
 				run  func(*testing.T, *sites)
 			}{
 				{"a URL that fails costs others nothing", aURLThatFails},
-				{"a request kills one instance at the most", aRequestThatKills},
+				{"a request kills at most two instances", aRequestThatKills},
 				{"other services are scaled", func(t *testing.T, s *sites) {
 					for _, n := range []string{"3", "1"} {
 						if out, code := s.command("", "scale", "other"+s.mark, n); code != 0 {
@@ -332,7 +332,7 @@ func aRequestThatKills(t *testing.T, s *sites) {
 			gone++
 		}
 	}
-	if gone > 1 {
+	if gone > 2 {
 		t.Errorf("one request killed %d of %v", gone, before)
 	}
 }

@@ -64,7 +64,7 @@ func (in *ingress) balancingKeys() table {
 		"retry": {
 			read: into(&in.Retry, readRetry), previews: true, kubernetes: byController,
 			doc: "`idempotent` retries an idempotent request once if an instance drops the connection " +
-				"(default: retry only requests that no instance received)",
+				"(default: only a GET or HEAD)",
 		},
 		"timeouts": {read: readTimeouts(&in.Timeouts), previews: true, kubernetes: byController},
 		"slow_start": {
