@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -33,6 +34,8 @@ const (
 	maxGroupName = 200
 	// maxSent is the number of groups that a host sends. The others count only toward the total.
 	maxSent = 1000
+	// maxSentParameters is the number of query parameters that a host sends with a route.
+	maxSentParameters = 50
 )
 
 // CheckRanking returns an error unless by is a grouping.
@@ -54,12 +57,25 @@ func (g Group) plus(other Group) Group {
 	return Group{Name: g.Name, Requests: g.Requests + other.Requests, Seconds: g.Seconds + other.Seconds}
 }
 
+func (g Group) minus(other Group) Group {
+	return Group{Name: g.Name, Requests: g.Requests - other.Requests, Seconds: max(0, g.Seconds-other.Seconds)}
+}
+
+func (g Group) mean() float64 { return g.Seconds / float64(max(1, g.Requests)) }
+
 // Ranking adds up requests. The zero value is empty.
 type Ranking struct {
 	Total Group `json:"total"`
 	// Truncated reports whether a log had more lines in the period than were read.
 	Truncated bool `json:"truncated"`
 	groups    map[string]Group
+	queries   queries
+}
+
+// sentGroup is a line of Encode. Earlier versions ignore Parameters.
+type sentGroup struct {
+	Group
+	Parameters []Group `json:"parameters,omitempty"`
 }
 
 // Count adds the request of a log line, which e was read from. It skips a request that reached no
@@ -77,6 +93,11 @@ func (t *Ranking) Count(by string, e accesslog.Entry, line []byte) {
 	g.Name = text.Head(text.Printable(cmp.Or(nameOf(by, e), "-"), unicode.ReplacementChar), maxGroupName)
 	t.Total = t.Total.plus(g)
 	t.add(g)
+	if by == ByRoute {
+		for _, name := range parametersOf(e.URI) {
+			t.queries.add(g.Name, Group{Name: name, Requests: g.Requests, Seconds: g.Seconds})
+		}
+	}
 }
 
 func nameOf(by string, e accesslog.Entry) string {
@@ -106,12 +127,22 @@ func (t *Ranking) Merge(other Ranking) {
 	t.Truncated = t.Truncated || other.Truncated
 	for _, g := range other.groups {
 		t.add(g)
+		t.queries.add(g.Name, slices.Collect(maps.Values(other.queries.of[g.Name]))...)
 	}
 }
 
-// Top returns up to n groups, those with the most time first.
+// Top returns up to n groups, those with the most time first. The costly pages of an application that routes
+// by query are separate groups.
 func (t *Ranking) Top(n int) []Group {
-	all := slices.SortedFunc(maps.Values(t.groups), func(a, b Group) int {
+	var all []Group
+	for _, g := range t.groups {
+		all = append(all, splitByQuery(g, t.queries.of[g.Name])...)
+	}
+	return costliest(slices.Values(all), n)
+}
+
+func costliest(groups iter.Seq[Group], n int) []Group {
+	all := slices.SortedFunc(groups, func(a, b Group) int {
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.Name, b.Name))
 	})
 	return all[:min(n, len(all))]
@@ -124,8 +155,8 @@ func (t *Ranking) Encode(out io.Writer) error {
 	if err := lines.Encode(t); err != nil {
 		return err
 	}
-	for _, g := range t.Top(maxSent) {
-		if err := lines.Encode(g); err != nil {
+	for _, g := range costliest(maps.Values(t.groups), maxSent) {
+		if err := lines.Encode(sentGroup{g, costliest(maps.Values(t.queries.of[g.Name]), maxSentParameters)}); err != nil {
 			return err
 		}
 	}
@@ -142,11 +173,12 @@ func DecodeRanking(in io.Reader) (Ranking, error) {
 		return Ranking{}, fmt.Errorf("read the total: %w", err)
 	}
 	for lines.More() {
-		var g Group
+		var g sentGroup
 		if err := lines.Decode(&g); err != nil {
 			return Ranking{}, fmt.Errorf("read the ranking: %w", err)
 		}
-		t.add(g)
+		t.add(g.Group)
+		t.queries.add(g.Name, g.Parameters...)
 	}
 	return t, nil
 }
