@@ -34,10 +34,15 @@ func CallAddress(service string) netip.Addr {
 // The second bytes of call addresses omit the loopback addresses in common use, and the broadcast address.
 const firstCallNetwork, callNetworks = 128, 127
 
+// CallNetwork returns the network that contains every CallAddress.
+func CallNetwork() netip.Prefix {
+	return netip.PrefixFrom(netip.AddrFrom4([4]byte{127, firstCallNetwork}), 9)
+}
+
 // IsCallAddress reports whether a client's address is the CallAddress of any service.
 func IsCallAddress(client string) bool {
 	a, err := netip.ParseAddr(client)
-	return err == nil && a.Is4() && a.IsLoopback() && a.As4()[1] >= firstCallNetwork
+	return err == nil && CallNetwork().Contains(a)
 }
 
 func (i Ingress) validateInternal(p *problems) {

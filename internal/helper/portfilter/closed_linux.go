@@ -43,8 +43,15 @@ func (t table) closeToInternet(r Rules) error {
 }
 
 // from matches the packets from a network.
-func from(network netip.Prefix) []expr.Any {
+func from(network netip.Prefix) []expr.Any { return within(network, familyOf(network.Addr()).source) }
+
+// to matches the packets to a network.
+func to(network netip.Prefix) []expr.Any {
+	return within(network, familyOf(network.Addr()).destination)
+}
+
+func within(network netip.Prefix, offset uint32) []expr.Any {
 	f, size := familyOf(network.Addr()), network.Addr().BitLen()
 	mask := &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: f.kind.Bytes, Mask: net.CIDRMask(network.Bits(), size), Xor: make([]byte, size/8)}
-	return append(f.load(f.source), mask, equals(network.Addr().AsSlice()...))
+	return append(f.load(offset), mask, equals(network.Addr().AsSlice()...))
 }

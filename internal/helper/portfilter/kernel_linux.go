@@ -18,6 +18,8 @@ import (
 	"github.com/google/nftables/userdata"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/lbconfig"
 )
 
 const (
@@ -28,6 +30,8 @@ const (
 	hostsChain = "hosts"
 	// versionChain has one rule, whose comment identifies the table's contents.
 	versionChain = "version"
+	// layout must change with the rules that do not depend on Rules, so that an upgrade replaces the table.
+	layout = 2
 
 	netlinkTimeout = 5 * time.Second
 	netlinkBuffer  = 8 << 20
@@ -48,7 +52,7 @@ func (Kernel) Apply(r Rules) error {
 	stored := r
 	stored.Private = nil
 	prefix := digest(fmt.Sprint(stored))
-	version := prefix + digest(fmt.Sprint(r.Private))
+	version := prefix + digest(fmt.Sprint(layout, r.Private))
 	if active := t.version(); active == version || (r.Private == nil && strings.HasPrefix(active, prefix)) {
 		return nil
 	}
@@ -58,6 +62,7 @@ func (Kernel) Apply(r Rules) error {
 	conn.AddTable(t.Table)
 	comment := userdata.AppendString(nil, userdata.TypeComment, version)
 	conn.AddRule(&nftables.Rule{Table: t.Table, Chain: t.chain(versionChain), Exprs: verdict(expr.VerdictReturn), UserData: comment})
+	t.untrackCalls()
 	err = errors.Join(t.permitHosts(r), t.permitClients(r), t.guardPublished(r), t.guardContainers(r), t.closeToInternet(r))
 	if err == nil {
 		err = conn.Flush()
@@ -101,6 +106,17 @@ func (t table) hook(name string, at *nftables.ChainHook) *nftables.Chain {
 
 func (t table) rule(chain *nftables.Chain, parts ...[]expr.Any) {
 	t.conn.AddRule(&nftables.Rule{Table: t.Table, Chain: chain, Exprs: slices.Concat(parts...)})
+}
+
+// untrackCalls keeps the loopback connections that carry internal calls to nginx out of the kernel's connection
+// table. Each would stay there for two minutes, and a full table drops new connections of any kind. Other programs
+// translate addresses in that network, but do not connect from it.
+func (t table) untrackCalls() {
+	chain := t.conn.AddChain(&nftables.Chain{
+		Table: t.Table, Name: "calls", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRaw,
+	})
+	calls := lbconfig.CallNetwork()
+	t.rule(chain, from(calls), to(calls), usesProtocol(unix.IPPROTO_TCP), []expr.Any{&expr.Notrack{}})
 }
 
 // oneOf matches if the loaded value is among keys.

@@ -1,7 +1,8 @@
 // Package portfilter restricts published ports to the members of a cluster.
 //
 // The rules are in a dedicated nftables table, which Docker, ufw and firewalld leave alone. They
-// only drop packets, so they never open anything that the host's firewall closes.
+// only drop packets, so they never open anything that the host's firewall closes. The table also exempts
+// internal calls from connection tracking.
 package portfilter
 
 import (
