@@ -3,6 +3,7 @@ package supervisor
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -180,7 +181,7 @@ func (s *Daemon) reporter(p *probe.Prober) *health.Reporter {
 		Host: s.options.Host, HasImage: docker.HasPinned(s.engine), MissingJobImages: s.jobImages.Missing,
 		Cluster: s.replica, Nginx: s.options.Nginx.Status, Routing: s.balance.Routing, Uncounted: s.balance.Uncounted,
 		LimitReached: s.balance.LimitReached, UntrustedProxy: s.balance.UntrustedProxy, EarlyHints: s.balance.EarlyHints,
-		LimitsExceeded: s.balance.LimitsExceeded, Raft: s.raft, Unfiltered: s.unfiltered,
+		LimitsExceeded: s.balance.LimitsExceeded, Raft: s.raft, Unfiltered: s.unfiltered, Netfilter: os.DirFS("/proc/sys/net/netfilter"),
 		Engine: s.engine.Ping, Machine: machine.Measure,
 		Address: func(instance string) (address, ip string, ok bool) { return agent.AddressesOf(s.node.Agent)(instance) },
 		Probe:   p.Check,

@@ -33,6 +33,8 @@ const (
 	LimitExceeded Key = "limit_exceeded"
 	// PathMTU means that the network to other hosts drops full-size packets.
 	PathMTU Key = "path_mtu"
+	// ConntrackFull means that the kernel's connection table is nearly full.
+	ConntrackFull Key = "conntrack_full"
 	// HostNeeded means that CPU usage is growing and the hosts will soon run
 	// out.
 	HostNeeded Key = "host_needed"
@@ -372,6 +374,9 @@ func failed(host string, c Check) Problem {
 	case p.Key == PathMTU:
 		p.Summary = fmt.Sprintf("the network of %s drops large packets: %s", host, c.Detail)
 		p.Hint = "large requests and responses between these hosts hang; lower the MTU of their interfaces to match the network"
+	case p.Key == ConntrackFull:
+		p.Summary = fmt.Sprintf("the kernel's connection table on %s is nearly full: %s", host, c.Detail)
+		p.Hint = "a full table drops new connections; on " + host + ", raise the sysctl net.netfilter.nf_conntrack_max"
 	case kind == "engine":
 		p.Key = EngineDown
 		p.Summary = fmt.Sprintf("the container engine on %s is not responding: %s", host, c.Detail)

@@ -289,6 +289,9 @@ func TestFindProblems(t *testing.T) {
 		{"large packets are lost", func(v *problems.View) {
 			check(v, problems.Check{Name: "path_mtu", Severity: state.SeverityWarning, Detail: "only small packets get through to b"})
 		}, []string{"warning host a: the network of a drops large packets: only small packets get through to b"}},
+		{"the connection table fills", func(v *problems.View) {
+			check(v, problems.Check{Name: "conntrack_full", Severity: state.SeverityWarning, Detail: "7500 of 8192 entries are in use"})
+		}, []string{"warning host a: the kernel's connection table on a is nearly full: 7500 of 8192 entries are in use"}},
 		{"the engine is down", func(v *problems.View) {
 			check(v, problems.Check{Name: "engine", Severity: state.SeverityError, Detail: "connection refused"})
 		}, []string{"error host a: the container engine on a is not responding: connection refused"}},

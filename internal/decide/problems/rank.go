@@ -58,7 +58,7 @@ func (v View) layerOf(p Problem) layer {
 		return layerSystem
 	case StorageMissing, DataRewound, DatabaseDown, DatabaseLocked, ConnectionsHigh:
 		return layerData
-	case LinkDown, NameDown, PathMTU:
+	case LinkDown, NameDown, PathMTU, ConntrackFull:
 		return layerNetwork
 	case ServiceDown:
 		// Its clients need not declare a dependency.

@@ -60,6 +60,7 @@ func rules() map[Key]Rule {
 		LimitExceeded:   {},
 		PortsUnfiltered: {For: time.Minute},
 		PathMTU:         {},
+		ConntrackFull:   {},
 		NginxOutdated:   {For: 10 * time.Second},
 		LinkDown:        {For: 30 * time.Second},
 		NameDown:        {For: 30 * time.Second},

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 	"time"
@@ -63,6 +64,8 @@ type Options struct {
 	UntrustedProxy func(now time.Time) (string, error)
 	// Unfiltered returns the reason why the published ports accept clients other than members. It may be nil.
 	Unfiltered func() error
+	// Netfilter is the directory /proc/sys/net/netfilter. It may be nil.
+	Netfilter fs.FS
 	// EarlyHints returns the services whose status 103 nginx cannot pass on. It may be nil.
 	EarlyHints func(now time.Time) ([]string, error)
 	// LimitsExceeded maps services to the key of a limit that their requests have recently exceeded. It may be nil.
@@ -177,6 +180,7 @@ func (p *Reporter) runChecks(ctx context.Context) exchange.HealthReport {
 	checks = append(checks, p.limitsExceeded()...)
 	checks = append(checks, p.domains()...)
 	checks = append(checks, p.portFilter()...)
+	checks = append(checks, p.connectionTable()...)
 	if status, detail, ok := p.Certificates(); ok {
 		checks = append(checks, check{"certificates", func(context.Context) (string, string) { return status, detail }})
 	}

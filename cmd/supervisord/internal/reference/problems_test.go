@@ -34,6 +34,7 @@ func kinds() map[problems.Key]string {
 		problems.NginxOutdated:       "nginx cannot be reloaded",
 		problems.PortsUnfiltered:     "a host cannot restrict its internal ports to the cluster's hosts",
 		problems.PathMTU:             "the network between two hosts drops large packets",
+		problems.ConntrackFull:       "the kernel's connection table is nearly full",
 		problems.AddressStale:        "the public address cannot be pointed at the healthy hosts",
 		problems.NameDown:            "the load balancer of a service's name does not work",
 		problems.LinkDown:            "a service cannot be reached from another host",
