@@ -260,3 +260,23 @@ func testLargeHeaders(t *testing.T, p *private) {
 		t.Errorf("a cookie over the limit: %d", a.StatusCode)
 	}
 }
+
+func TestRequestForAnotherServerIsNotRetriedOnTheSite(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		servers, got := counted(t, 1, func(http.ResponseWriter, *http.Request) {})
+		s := site("a", servers...)
+		s.Ingress.Directives.Text = fmt.Sprintf(`
+			location = /refuses { proxy_pass http://%s; }
+			location = /drops { proxy_pass http://%s; }
+			location = /guarded/refuses { auth_request /refuses; proxy_pass http://service_a; }
+			location = /guarded/drops { auth_request /drops; proxy_pass http://service_a; }`,
+			freeAddress(t), backend(t, "", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+		p.serve(s)
+		for path, want := range map[string]int{"/refuses": 502, "/drops": 502, "/guarded/refuses": 500, "/guarded/drops": 500} {
+			if a, n := p.do("GET "+path, "Host: a.test"), got[0].Swap(0); a.StatusCode != want || n > 0 {
+				t.Errorf("%s: status %d, want %d, and the instance got %d requests", path, a.StatusCode, want, n)
+			}
+		}
+	})
+}

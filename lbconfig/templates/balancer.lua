@@ -245,6 +245,10 @@ local function find(name)
     if now ~= version then
         local all = parse(shared:get("list") or "")
         if all then
+            for listed, site in pairs(all) do
+                -- used is the set of addresses to which this worker has sent the site's requests.
+                site.used = sites[listed] and sites[listed].used or {}
+            end
             sites, version = all, now
             attach(all)
             attach_health(all)
@@ -466,6 +470,7 @@ local function send(site, instance, request, client, checks)
         ngx.var.supervisord_instance = site.tokens[instance.address] or ""
     end
     local s = instance.peer
+    site.used[s.address] = true
     inflight.enter(instance.counter)
     local ok, err = balancer.set_current_peer(s.host, s.port)
     if not ok then
@@ -475,9 +480,9 @@ local function send(site, instance, request, client, checks)
 end
 
 -- history maps the published address of each instance that was tried to its status.
--- It also returns the last address.
+-- It also returns the last address, as published and as used.
 local function history()
-    local tried, last = {}, nil
+    local tried, last, used = {}, nil, nil
     local addresses, codes = attempts.earlier()
     local statuses = codes:gmatch("[%d-]+")
     -- A request that was held starts with an attempt that has no address.
@@ -485,10 +490,10 @@ local function history()
         statuses()
     end
     for address in addresses:gmatch("[%[%]%x:.]+:%d+") do
-        last = published[address] or address
+        last, used = published[address] or address, address
         tried[last] = statuses() or "-"
     end
-    return tried, last
+    return tried, last, used
 end
 
 -- candidate returns an untried instance of a definition, or nil if there is none or
@@ -594,7 +599,11 @@ function M.again(name)
         return ngx.exit(ngx.DECLINED)
     end
     attempts.retried()
-    local tried, last = history()
+    local tried, last, used = history()
+    -- A custom location inherits the retries, but its upstream may be any server.
+    if not site.used[used] then
+        return ngx.exit(ngx.DECLINED)
+    end
     local servers, from, chosen = site.servers, last and site.by_address[last], nil
     for n = 1, #site.successors do
         -- The reserve comes after the others, then an avoided instance, and an unreachable one last.
