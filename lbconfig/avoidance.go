@@ -2,6 +2,16 @@ package lbconfig
 
 import "slices"
 
+// StrikesPath is the path at Config.Wake to which nginx posts its evidence on instances, for the nginx of the other
+// hosts. The daemon responds with 202 if there are any.
+const StrikesPath = "/.supervisord/strikes"
+
+// MaxStrikes is the maximum size of that evidence, in bytes.
+const MaxStrikes = 64 << 10
+
+// MaxStrikes returns the constant for common.tmpl.
+func (commonView) MaxStrikes() int { return MaxStrikes }
+
 // SiteCondition is nginx's report on a site whose responses the Lua balancer observes.
 type SiteCondition struct {
 	// Avoided is keyed by Server.Address.

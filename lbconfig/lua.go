@@ -13,7 +13,7 @@ const luaPiece = 1000
 func luaModules() []string {
 	return []string{
 		"balancer", "attempts", "avoid", "crowd", "downloads", "evidence", "gauge", "groups", "inflight", "limit", "native",
-		"overload", "queue", "sleep", "substitutes",
+		"overload", "queue", "sleep", "strikes", "substitutes",
 	}
 }
 

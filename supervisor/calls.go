@@ -23,6 +23,9 @@ func (s *Daemon) serveHosts(ctx context.Context) error {
 	s.serveInstances(calls)
 	calls.ServeFiles(s.files)
 	peer.Purge.Serve(calls, s.balance.Purge)
+	peer.Strikes.Serve(calls, func(ctx context.Context, strikes string) (peer.None, error) {
+		return peer.None{}, s.balance.Hear(ctx, strikes)
+	})
 	peer.Preflight.Serve(calls, s.preflightHere)
 	peer.Fingerprints.Serve(calls, func(_ context.Context, names []string) (map[string]state.Fingerprint, error) {
 		return s.project.host.Fingerprints(names), nil

@@ -102,6 +102,7 @@ func Assemble(p Parts) *Node {
 	n := &Node{disk: p.Disk, Log: p.Log, Peers: p.Peers, health: p.Health, history: p.History, Started: time.Now()}
 	n.Cluster = replica.NewCluster(replica.Options{Replica: p.Replica, Log: p.Log, Peers: p.Peers, Self: p.Self, Logger: part("cluster")})
 	host := p.Self.Name
+	n.assembleStrikes(&p)
 	n.assembleWaker(&p)
 	n.assembleGauge(&p)
 	n.assembleAgentHelpers(p)

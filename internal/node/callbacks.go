@@ -6,7 +6,9 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/ingress/callback"
+	"github.com/supervisord/supervisord/internal/ingress/strikes"
 	"github.com/supervisord/supervisord/internal/observe/sample"
+	"github.com/supervisord/supervisord/lbconfig"
 )
 
 // assembleGauge creates the component that tells nginx whether a site is full. It shares the port for ACME challenges.
@@ -42,4 +44,28 @@ func (n *Node) assembleWaker(p *Parts) {
 		o.Pages = n.Waker.Handler(o.Pages)
 		p.Certs = &o
 	}
+}
+
+// assembleStrikes creates the component that sends nginx's evidence on instances to the other hosts. It shares the port
+// for ACME challenges.
+func (n *Node) assembleStrikes(p *Parts) {
+	if p.Conditions == nil || p.Certs == nil {
+		return
+	}
+	host := p.Self.Name
+	others := func() (addresses []string) {
+		c, _ := n.Cluster.Current()
+		for h := range c.Hosts.Values() {
+			if h.Name != host && !h.IsLost() && n.Peers != nil {
+				addresses = append(addresses, h.Peer)
+			}
+		}
+		return addresses
+	}
+	send := func(ctx context.Context, address, message string) error { return n.Peers.Strikes(ctx, address, message) }
+	relay := strikes.NewRelay(strikes.Options{Others: others, Send: send, Log: p.Logger.With("part", "nginx")})
+	n.Loops.Add("strikes", follow.AnyState, relay.Run)
+	o := *p.Certs
+	o.Pages = callback.Handler(lbconfig.StrikesPath, relay.Accept, o.Pages)
+	p.Certs = &o
 }

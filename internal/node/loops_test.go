@@ -41,7 +41,7 @@ func loopRows(t *testing.T) map[string]string {
 func TestOnlyListedLoopsRunOnAnOldState(t *testing.T) {
 	removeNothingByState := []string{
 		"registration", "borrowed routes", "observer", "report sender", "copy of the leader's round", "frame copier",
-		"application metrics", "database monitor", "migration guard", "waker", "pool claim", "file watcher", "API", "peer API",
+		"application metrics", "database monitor", "migration guard", "waker", "strikes", "pool claim", "file watcher", "API", "peer API",
 		"file server", "systemd watchdog", "systemd readiness", "host health", "Raft log watcher", "one-off container collector",
 		"operating system", "disk watcher", "job images", "idle watcher", "leadership handover", "shutdown",
 	}

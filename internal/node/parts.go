@@ -105,6 +105,7 @@ type trafficPeers interface {
 	callback.GaugePeers
 	LongRequests(ctx context.Context, address string) (map[string]int, error)
 	Owners(ctx context.Context, address string, conns []socket.Conn) ([]string, error)
+	Strikes(ctx context.Context, address, strikes string) error
 }
 
 var _ Peers = (*peer.Client)(nil)

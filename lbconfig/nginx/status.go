@@ -71,6 +71,14 @@ func Conditions(ctx context.Context, address string) (sites map[string]lbconfig.
 	return sites, nil
 }
 
+// Hear gives the status server at address the evidence that another host's nginx has posted to lbconfig.StrikesPath.
+func Hear(ctx context.Context, address, strikes string) error {
+	if _, err := exchange(ctx, address, "POST /strikes", strikes, 1<<10); err != nil {
+		return fmt.Errorf("passing evidence on instances to nginx at %s: %w", address, err)
+	}
+	return nil
+}
+
 // askNumber sends a request whose response is a number.
 func askNumber(ctx context.Context, address, request string, bits int) (uint64, error) {
 	text, err := ask(ctx, address, request)
@@ -93,6 +101,15 @@ func ask(ctx context.Context, address, request string) (string, error) {
 
 // askUpTo is ask for a response of up to limit bytes.
 func askUpTo(ctx context.Context, address, request string, limit int64) (string, error) {
+	return exchange(ctx, address, request, "", limit)
+}
+
+// exchange is askUpTo for a request that may have content.
+func exchange(ctx context.Context, address, request, content string, limit int64) (string, error) {
+	request += " HTTP/1.0\r\n"
+	if content != "" {
+		request += fmt.Sprintf("Content-Length: %d\r\n", len(content))
+	}
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -101,7 +118,7 @@ func askUpTo(ctx context.Context, address, request string, limit int64) (string,
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := io.WriteString(conn, request+" HTTP/1.0\r\n\r\n"); err != nil {
+	if _, err := io.WriteString(conn, request+"\r\n"+content); err != nil {
 		return "", err
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)

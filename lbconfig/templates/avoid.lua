@@ -8,12 +8,17 @@
 -- errors occur. An instance is flaky if it has nearly all of them, although it gets only its share of the requests.
 -- That does not hold if the site binds clients or keys to instances, so such a site has no second test.
 --
+-- The hosts pool their evidence through strikes.lua, so a score follows the requests of all hosts. Other hosts
+-- cannot lower the part of a score that this host has seen itself, because the fault may be in its network.
+-- The hosts take turns to test an avoided instance.
+--
 -- supervisor/internal/ingress/avoid has the same tests for an nginx without Lua, and TestRulesAgree compares them.
 --
 -- Workers update the records without a lock. A lost update delays a decision by one request.
 local ffi = require "ffi"
 local inflight = require "supervisord_inflight"
 local now = require("supervisord_native").now
+local strikes = require "supervisord_strikes"
 local M = {}
 
 -- The scores at which an instance is avoided.
@@ -33,6 +38,8 @@ local HANGS_AFTER = 10
 local FAILING = 3
 -- The seconds between the requests that test an avoided instance.
 local PAUSES = { 1, 3, 6, 12, 24, 30 }
+-- The seconds over which the hosts spread the start of a test, so that the first can call off the others.
+local TURN = 0.25
 -- The seconds for which a test waits for a GET of a page, and for another client than those that failed.
 local AWAIT_PAGE, AWAIT_CLIENT = 3, 30
 -- The seconds after which evidence expires.
@@ -52,6 +59,7 @@ ffi.cdef [[
 typedef struct { double lately, now; } supervisord_fraction; /* of about the last 32 and 4 requests */
 typedef struct {
     double score, latency;
+    double own;            /* the score from this host's requests alone */
     supervisord_fraction failed, late;
     double good_began;     /* when the latest good request was sent */
     double good, proof;    /* good responses: in total, and since the last avoidance */
@@ -72,7 +80,7 @@ local uintptr = ffi.typeof("uintptr_t")
 local records
 
 function M.start()
-    records = ffi.cast("supervisord_health *", inflight.map("health 3", SIZE))
+    records = ffi.cast("supervisord_health *", inflight.map("health 4", SIZE))
 end
 
 -- record returns the record of an instance's published address.
@@ -87,7 +95,7 @@ end
 
 local function acquit(h)
     h.avoided, h.is_flaky = false, false
-    h.score, h.since, h.lasted, h.tests, h.hurt = 0, 0, 0, 0, 0
+    h.score, h.own, h.since, h.lasted, h.tests, h.hurt = 0, 0, 0, 0, 0, 0
     h.clients[0], h.clients[1], h.clients[2] = 0, 0, 0
 end
 
@@ -217,17 +225,25 @@ local function add_client(h, client)
     h.clients[0], h.clients[1], h.clients[2] = client or 0, h.clients[0], h.clients[1]
 end
 
-local function schedule_test(h)
-    h.test_at = now() + PAUSES[math.min(h.tests + 1, #PAUSES)]
+-- tell passes evidence on an instance to M.hear of the other hosts. attempt may be nil.
+local function tell(site, s, kind, amount, attempt)
+    local age, client = attempt and now() - attempt.began or 0, attempt and attempt.client or 0
+    strikes.tell("%s %s %s %.3f %.3f %.0f %.0f %.0f\n", site.name, s.address, kind, amount, age, client, s.health.route, s.health.sender)
 end
 
-local function take_out(site, s)
+-- schedule_test gives the next test to another host than the one that has just acted, if another has a request for it.
+local function schedule_test(h, is_heard)
+    local turn = is_heard and math.random() * TURN or strikes.are_heard() and 2 * TURN or 0
+    h.test_at = now() + PAUSES[math.min(h.tests + 1, #PAUSES)] + turn
+end
+
+local function take_out(site, s, is_heard)
     local h = s.health
     if h.since == 0 then
         h.since, h.usual = now(), usual_latency(site, s)
     end
     h.avoided, h.proof = true, 0
-    schedule_test(h)
+    schedule_test(h, is_heard)
 end
 
 -- show records a symptom. A release has more time for a slow start than for errors, so a stray error does not replace that.
@@ -240,8 +256,9 @@ local function show(h, symptom)
     end
 end
 
--- strike counts a bad request against its instance.
-local function strike(attempt, symptom)
+-- strike counts a bad request against its instance, and returns the weight unless there is none. heard is the
+-- weight that another host has given to its request, or nil.
+local function strike(attempt, symptom, heard)
     local site, s = attempt.site, attempt.instance
     local h = s.health
     if not h.avoided and now() - h.struck_at > MEMORY then
@@ -251,36 +268,42 @@ local function strike(attempt, symptom)
     if has_failed_for(h, attempt.client) then
         return
     end
-    local weight = math.log(BROKEN / math.max(USUAL, baseline(site, s, bad_lately, symptom)))
+    local weight = math.min(heard or LIMIT, math.log(BROKEN / math.max(USUAL, baseline(site, s, bad_lately, symptom))))
     if weight <= 0 then
         return
     end
     add_client(h, attempt.client)
     show(h, symptom)
-    h.score = math.min(limit_of(s), h.score + weight)
-    h.hurt, h.struck_at = h.hurt + 1, now()
+    h.score, h.struck_at = math.min(limit_of(s), h.score + weight), now()
+    if not heard then
+        h.own, h.hurt = math.min(limit_of(s), h.own + weight), h.hurt + 1
+    end
     -- A stray error of an instance that is recovering proves nothing.
     if h.since > 0 and h.score >= limit_of(s) and attempt.began >= h.since + PAUSES[1] then
         h.lasted = math.max(h.lasted, attempt.began - h.since)
     end
     if not h.avoided and h.score >= limit_of(s) and #siblings(site, s, in_service) > 0 then
-        take_out(site, s)
+        take_out(site, s, heard)
     end
+    return weight
 end
 
-local function count_bad(h, f)
+-- Other hosts report only the requests around a strike, which would distort the longer period.
+local function count_bad(h, f, is_heard)
     f.now = f.now + (1 - f.now) / 4
     -- An outage must not hide the instance that fails to recover from it.
-    if f.now < NEARLY_ALL then
+    if f.now < NEARLY_ALL and not is_heard then
         f.lately = f.lately + (1 - f.lately) / 32
     end
     h.bad_at = now()
 end
 
-local function count_good(f)
+local function count_good(f, is_heard)
     -- The addend prevents denormal numbers, which are slow.
-    f.lately = f.lately * (31 / 32) + 1e-12
     f.now = f.now * (3 / 4) + 1e-12
+    if not is_heard then
+        f.lately = f.lately * (31 / 32) + 1e-12
+    end
 end
 
 -- is_long reports whether an attempt's route has been late on another instance too, and quick on none since.
@@ -296,8 +319,9 @@ local function on_late(attempt)
     attempt.late = true
     count_bad(h, h.late)
     -- If a later request was quick, this one is a report or a long poll.
-    if not is_long(attempt) and h.good_began < attempt.began then
-        strike(attempt, SLOW)
+    local weight = not is_long(attempt) and h.good_began < attempt.began and strike(attempt, SLOW)
+    if weight then
+        tell(attempt.site, attempt.instance, "slow", weight, attempt)
     end
 end
 
@@ -323,7 +347,7 @@ local function check_flaky(attempt)
     local site, s = attempt.site, attempt.instance
     local h = s.health
     if flaky_score(site, h) >= FLAKY_LIMIT and h.since == 0 and #siblings(site, s, in_service) > 0 then
-        h.is_flaky, h.symptom, h.score = true, ERRORS, limit_of(s)
+        h.is_flaky, h.symptom, h.score, h.own = true, ERRORS, limit_of(s), limit_of(s)
         h.hurt, h.struck_at, h.flaky.credit = h.flaky.errors, now(), 0
         take_out(site, s)
     end
@@ -334,14 +358,34 @@ local function on_error(attempt)
     count_bad(h, h.failed)
     if attempt.checks then
         -- The route fails on the best sibling too.
+        if attempt.checks.health.score > 0 then
+            tell(attempt.site, attempt.checks, "good", LIMIT)
+        end
         return acquit(attempt.checks.health)
     end
-    strike(attempt, ERRORS)
+    local weight = strike(attempt, ERRORS)
     if not attempt.client then
         check_flaky(attempt)
     end
     if h.score > 0 and not attempt.client then
         h.route, h.sender = current_route(), M.current_client()
+    end
+    if weight then
+        tell(attempt.site, attempt.instance, "error", weight, attempt)
+    end
+end
+
+-- relieve lowers a score for a good response. The score stays high, so the next bad request takes the instance out again.
+local function relieve(s, worth, is_heard)
+    local h = s.health
+    worth = h.is_flaky and FLAKY_WORTH * worth or worth
+    if not is_heard then
+        h.own = math.max(0, h.own - worth)
+    end
+    h.score = math.max(h.own, h.score - worth)
+    h.avoided = h.avoided and is_heard and h.own >= limit_of(s) or false
+    if h.score <= 0 then
+        acquit(h)
     end
 end
 
@@ -357,11 +401,43 @@ local function on_good(attempt)
         h.good_began = attempt.began
     end
     if h.score > 0 and attempt.began > h.since then
-        -- The score stays high, so the next bad request takes the instance out again.
-        h.avoided, h.score = false, h.score - (h.is_flaky and FLAKY_WORTH * worth or worth)
-        if h.score <= 0 then
-            acquit(h)
+        relieve(attempt.instance, worth)
+        tell(attempt.site, attempt.instance, "good", worth, attempt)
+    end
+end
+
+-- hear applies a line of tell from another host. It ignores an instance or a kind that this host lacks.
+function M.hear(site, line)
+    local address, kind, amount, age, client, route, sender = line:match("^(%S+) (%l+) (%d+%.%d+) (%d+%.%d+) (%d+) (%d+) (%d+)")
+    local s = lowest(site.members, function(member)
+        return member.address == address and 0 or math.huge
+    end)
+    if not s then
+        return
+    end
+    local h = s.health
+    local attempt = { site = site, instance = s, began = now() - tonumber(age), client = client ~= "0" and tonumber(client) }
+    amount = tonumber(amount)
+    if kind == "error" then
+        count_bad(h, h.failed, true)
+        if strike(attempt, ERRORS, amount) then
+            h.route, h.sender = tonumber(route), tonumber(sender)
         end
+    elseif kind == "slow" then
+        count_bad(h, h.late, true)
+        if h.good_began < attempt.began then
+            strike(attempt, SLOW, amount)
+        end
+    elseif kind == "good" then
+        count_good(h.failed, true)
+        count_good(h.late, true)
+        if h.score > 0 and attempt.began > h.since then
+            relieve(s, amount, true)
+        end
+    elseif kind == "test" and h.avoided then
+        -- Two hosts may have made the same test.
+        h.tests = h.tests + (amount > h.tests and 1 or 0)
+        schedule_test(h, true)
     end
 end
 
@@ -477,6 +553,7 @@ local function instead_of(site, s, client)
     elseif may_test(h, client) then
         h.tests = h.tests + 1
         schedule_test(h)
+        tell(site, s, "test", h.tests)
         return s
     end
     local other = client and successor(site, client)
@@ -538,7 +615,8 @@ local function is_reported(site, s)
     local h = s.health
     -- An instance that passes one test may fail the next request.
     local recent = now() - h.struck_at < (h.avoided and MEMORY or PAUSES[2])
-    return h.since > 0 and recent and baseline(site, s, bad_now, h.symptom) < BROKEN
+    -- The hosts whose requests were hurt report the instance.
+    return h.since > 0 and h.hurt > 0 and recent and baseline(site, s, bad_now, h.symptom) < BROKEN
 end
 
 -- report returns the avoided instances of a site, as JSON.

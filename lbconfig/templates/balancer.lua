@@ -681,6 +681,17 @@ function M.answer()
     ngx.say(ngx.crc32_long(shared:get("list") or ""))
 end
 
+-- hear handles the evidence from another host's nginx, which the daemon posts.
+function M.hear()
+    ngx.req.read_body()
+    for name, evidence in (ngx.req.get_body_data() or ""):gmatch("(%S+) ([^\n]*)\n") do
+        local site = find(name)
+        if site and site.avoids then
+            avoid.hear(site, evidence)
+        end
+    end
+end
+
 -- activity responds with the activity of the sites that may sleep.
 function M.activity()
     find("") -- reads the latest list

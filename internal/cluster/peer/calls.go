@@ -82,6 +82,8 @@ const (
 	Purge Call[exchange.PurgeOrder, int] = "purge"
 	// Gauge measures whether the host's instances of a site are full.
 	Gauge Call[GaugeQuery, GaugeReading] = "gauge"
+	// Strikes gives the host's nginx the evidence of the caller's nginx on sick instances.
+	Strikes Call[string, None] = "strikes"
 	// LongRequests counts the requests for which the host's nginx has waited for about the default
 	// drain time, by the address of their instance.
 	LongRequests Call[None, map[string]int] = "long-requests"

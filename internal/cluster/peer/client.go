@@ -173,6 +173,12 @@ func (c *Client) Gauge(ctx context.Context, address string, q GaugeQuery) (Gauge
 	return Gauge.Call(ctx, c, address, q)
 }
 
+// Strikes makes the call of the same name.
+func (c *Client) Strikes(ctx context.Context, address, strikes string) error {
+	_, err := Strikes.Call(ctx, c, address, strikes)
+	return err
+}
+
 // Owners makes the call of the same name.
 func (c *Client) Owners(ctx context.Context, address string, conns [][2]netip.AddrPort) ([]string, error) {
 	return Owners.Call(ctx, c, address, conns)

@@ -28,3 +28,11 @@ func (b *Nginx) Conditions(ctx context.Context) (map[string]lbconfig.SiteConditi
 	}
 	return nginx.Conditions(ctx, b.Status)
 }
+
+// Hear gives nginx the evidence of another host's nginx. Without the Lua module, nginx has no use for it.
+func (b *Nginx) Hear(ctx context.Context, strikes string) error {
+	if b.currentApplier().Mode().Reloads {
+		return nil
+	}
+	return nginx.Hear(ctx, b.Status, strikes)
+}
