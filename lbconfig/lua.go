@@ -12,8 +12,8 @@ const luaPiece = 1000
 // luaModules lists the modules that every configuration with Lua has.
 func luaModules() []string {
 	return []string{
-		"balancer", "attempts", "avoid", "crowd", "downloads", "evidence", "gauge", "groups", "inflight", "limit", "native",
-		"overload", "queue", "sleep", "strikes", "substitutes",
+		"balancer", "attempts", "avoid", "downloads", "gauge", "groups", "inflight", "native", "overload", "queue",
+		"sleep", "strikes", "substitutes",
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 // QueueOff is the value of Timeouts.Queue that sends every request to a server immediately.
 const QueueOff time.Duration = -1
 
-// GaugePath is the path at Config.Wake at which nginx asks whether a site's instances are full.
-const GaugePath = "/.supervisord/full"
+// LimitsPath is the path at Config.Wake at which nginx reports a site's requests and gets its limits.
+const LimitsPath = "/.supervisord/limits"
 
 // SiteQueue is nginx's report on the requests that wait because a site is overloaded.
 type SiteQueue struct {

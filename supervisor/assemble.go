@@ -126,7 +126,7 @@ func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *bal
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
 		Engine: s.engine, HasFiles: s.engine.HasFiles, RunHook: docker.Hooks{Engine: s.engine}.Run, Balance: s.balance,
-		LacksWAL: lacksWAL(s.engine), Work: s.sampler, Saturation: s.sampler.Saturation, Redirect: prober{p, routes}.Redirect,
+		LacksWAL: lacksWAL(s.engine), Work: s.sampler, Redirect: prober{p, routes}.Redirect,
 		Prober: prober{p, routes}, Visit: frontpage.Over(p), Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: counts.InFlight,
 		LongRequests: func() (map[string]int, error) { return long.InFlight(true) },
 		File:         specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,

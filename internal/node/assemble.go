@@ -77,7 +77,7 @@ type Node struct {
 	Releases   *deploy.Releases
 	health     HostHealth
 	Waker      *callback.Waker
-	gauge      *callback.Gauge
+	limiter    *callback.Limiter
 	imageFiles *files.Copier
 	visit      frontpage.Visitor
 	requests   *longRequests
@@ -104,7 +104,7 @@ func Assemble(p Parts) *Node {
 	host := p.Self.Name
 	n.assembleStrikes(&p)
 	n.assembleWaker(&p)
-	n.assembleGauge(&p)
+	n.assembleLimiter(&p)
 	n.assembleAgentHelpers(p)
 	n.assembleBorrower(p)
 	n.assembleStateCheck(p)

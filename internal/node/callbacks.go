@@ -2,32 +2,21 @@ package node
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/supervisord/supervisord/internal/cluster/follow"
 	"github.com/supervisord/supervisord/internal/ingress/callback"
 	"github.com/supervisord/supervisord/internal/ingress/strikes"
-	"github.com/supervisord/supervisord/internal/observe/sample"
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
-// assembleGauge creates the component that tells nginx whether a site is full. It shares the port for ACME challenges.
-func (n *Node) assembleGauge(p *Parts) {
-	if p.Saturation == nil || p.Certs == nil {
+// assembleLimiter creates the component that gives nginx the limits of overloaded sites. It shares the port for ACME challenges.
+func (n *Node) assembleLimiter(p *Parts) {
+	n.limiter = callback.NewLimiter(callback.LimiterOptions{Host: p.Self.Name, Cluster: n.Cluster, Peers: p.Peers, Log: p.Logger.With("part", "nginx")})
+	if p.Certs == nil {
 		return
 	}
-	measure := func(ctx context.Context, instance string) (sample.Saturation, error) {
-		c, _ := n.Cluster.Current()
-		for _, k := range n.Agent.Containers() {
-			if k.Instance == instance && k.Running {
-				return p.Saturation(ctx, targetOf(c, k))
-			}
-		}
-		return sample.Saturation{}, fmt.Errorf("instance %s has no running container", instance)
-	}
-	n.gauge = callback.NewGauge(callback.GaugeOptions{Host: p.Self.Name, Cluster: n.Cluster, Peers: p.Peers, Measure: measure, Log: p.Logger.With("part", "nginx")})
 	o := *p.Certs
-	o.Pages = n.gauge.Handler(o.Pages)
+	o.Pages = n.limiter.Handler(o.Pages)
 	p.Certs = &o
 }
 
@@ -62,7 +51,9 @@ func (n *Node) assembleStrikes(p *Parts) {
 		}
 		return addresses
 	}
-	send := func(ctx context.Context, address, message string) error { return n.Peers.Strikes(ctx, address, message) }
+	send := func(ctx context.Context, address, message string) error {
+		return n.Peers.Strikes(ctx, address, message)
+	}
 	relay := strikes.NewRelay(strikes.Options{Others: others, Send: send, Log: p.Logger.With("part", "nginx")})
 	n.Loops.Add("strikes", follow.AnyState, relay.Run)
 	o := *p.Certs

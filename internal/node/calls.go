@@ -70,9 +70,7 @@ func (n *Node) serveMeasurements(s *peer.Server) {
 	if n.owners != nil {
 		peer.Owners.Serve(s, n.owners.Owners)
 	}
-	if n.gauge != nil {
-		peer.Gauge.Serve(s, n.gauge.Read)
-	}
+	peer.Limits.Serve(s, n.limiter.Decide)
 	if n.requests != nil {
 		peer.LongRequests.Serve(s, func(context.Context, peer.None) (map[string]int, error) { return n.requests.local() })
 	}

@@ -102,7 +102,7 @@ type statePeers interface {
 }
 
 type trafficPeers interface {
-	callback.GaugePeers
+	callback.LimiterPeers
 	LongRequests(ctx context.Context, address string) (map[string]int, error)
 	Owners(ctx context.Context, address string, conns []socket.Conn) ([]string, error)
 	Strikes(ctx context.Context, address, strikes string) error
@@ -137,9 +137,8 @@ type Parts struct {
 	Balance agent.LoadBalancer
 	Prober  agent.Prober
 	Sampler Sampler
-	// Work is as in agent.Options. Saturation measures whether an instance is full. Both may be nil.
-	Work       agent.WorkReader
-	Saturation func(context.Context, sample.Target) (sample.Saturation, error)
+	// Work is as in agent.Options. It may be nil.
+	Work agent.WorkReader
 	// Redirect is as in agent.Options.
 	Redirect func(context.Context, state.Service, agent.Container) string
 	// Visit is nil if no front page is requested.

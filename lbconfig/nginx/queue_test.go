@@ -3,6 +3,8 @@ package nginx_test
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,20 +16,21 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/wait"
+	"github.com/supervisord/supervisord/internal/decide/overload"
 	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
 // crowd overloads a site whose instance serves one request at a time, ten per second. A mock of the daemon
-// reports an accept queue while requests wait for that worker.
+// sets limits once requests are late.
 type crowd struct {
 	*private
 	site lbconfig.Site
 	// relieved makes the instance respond immediately.
 	relieved atomic.Bool
-	// hidden makes the daemon find no queue, and waiting counts the requests in that queue.
-	hidden  atomic.Bool
-	waiting atomic.Int64
+	// limits is the daemon's response once isLate is set. If it is nil, the daemon fails.
+	limits atomic.Pointer[overload.Limits]
+	isLate atomic.Bool
 	// sent counts the crowd's requests, got those that reached the instance, and served those that were echoed.
 	sent, got, served atomic.Int64
 	// rejection is the latest response other than 200.
@@ -46,15 +49,14 @@ func startCrowd(t *testing.T, queue time.Duration, change ...func(base string) s
 	c.origin = "http://" + c.public
 	c.transport = &http.Transport{DisableKeepAlives: true}
 	c.change = append(c.change, withLua)
-	c.daemon = backend(t, "", c.measure)
+	c.limits.Store(&overload.Limits{All: 6, Troubled: true})
+	c.daemon = backend(t, "", c.decide)
 	worker := make(chan struct{}, 1)
 	c.site = site("a", backend(t, "", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // the client checks the echo
 		if r.Method == http.MethodPost {
 			c.got.Add(1)
-			c.waiting.Add(1)
 			worker <- struct{}{}
-			c.waiting.Add(-1)
 			if !c.relieved.Load() {
 				time.Sleep(100 * time.Millisecond)
 			}
@@ -71,15 +73,24 @@ func startCrowd(t *testing.T, queue time.Duration, change ...func(base string) s
 	return c
 }
 
-func (c *crowd) measure(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path != lbconfig.GaugePath || r.Host != "" {
+func (c *crowd) decide(w http.ResponseWriter, r *http.Request) {
+	var report overload.Report
+	if err := json.NewDecoder(r.Body).Decode(&report); errors.Join(err, report.Validate()) != nil {
+		c.Errorf("nginx has reported %+v: %v", report, err)
+	}
+	if r.URL.Path != lbconfig.LimitsPath || r.Host != "" {
 		c.Errorf("nginx has requested %s from %q", r.URL, r.Host)
 	}
-	full := "no"
-	if c.waiting.Load() > 0 && !c.hidden.Load() {
-		full = "queue"
+	if report.Heavy.Late+report.Others.Late > 0 {
+		c.isLate.Store(true)
 	}
-	fmt.Fprintf(w, "full=%s responses=0 busy=0 offered=0\n", full)
+	if limits := c.limits.Load(); limits == nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	} else if c.isLate.Load() {
+		fmt.Fprintln(w, limits)
+	} else {
+		fmt.Fprintln(w, overload.Limits{})
+	}
 }
 
 // useTLS moves the site and its clients to HTTPS.
@@ -175,6 +186,17 @@ func TestPatientTLSClientsGetThroughAnOverload(t *testing.T) {
 	}
 }
 
+func TestReleasedRequestsCountTowardTheLimit(t *testing.T) {
+	c := startCrowd(t, 0, withOneWorker)
+	c.surge(t.Context(), c.holdsMany)
+	before := c.got.Load()
+	c.surge(t.Context(), func() bool { return c.served.Load() > before+10 })
+	// The instance's responses may be on their way to the clients.
+	if got, served := c.got.Load(), c.served.Load(); got-served > 2*int64(c.limits.Load().All) {
+		t.Errorf("the instance has got %d requests, and served %d", got, served)
+	}
+}
+
 func TestHeldRequestsGoToANewInstance(t *testing.T) {
 	c := startCrowd(t, 0)
 	c.surge(t.Context(), c.holdsMany)
@@ -230,12 +252,27 @@ func TestQueueCanBeOff(t *testing.T) {
 	}
 }
 
-func TestLatencyAloneHoldsNoRequest(t *testing.T) {
+func TestLimitsExpireWithoutTheDaemon(t *testing.T) {
 	c := startCrowd(t, 0)
-	c.hidden.Store(true)
-	c.surge(t.Context(), func() bool { return c.served.Load() >= 40 })
-	if q := c.queue(); q.Held > 0 || q.Shed > 0 {
-		t.Errorf("the queue is %+v", q)
+	c.surge(t.Context(), c.holdsMany)
+	c.limits.Store(nil)
+	c.surge(t.Context(), func() bool { return c.queue().Held == 0 })
+	if c.relieve(); c.served.Load() != c.sent.Load() {
+		t.Errorf("of %d requests, %d were served; %+v", c.sent.Load(), c.served.Load(), c.rejection.Load())
+	}
+}
+
+func TestOtherRequestsPassTheHeavyOnes(t *testing.T) {
+	c := startCrowd(t, 0)
+	c.limits.Store(&overload.Limits{Heavy: 1, Troubled: true})
+	// The first requests of a host are all heavy.
+	for began := time.Now(); time.Since(began) < 15*time.Second; time.Sleep(10 * time.Millisecond) {
+		c.do("GET /", "Host: a.test")
+	}
+	c.surge(t.Context(), c.holdsMany)
+	c.do("GET /", "Host: a.test")
+	if q := c.queue(); q.Held == 0 || q.Cause != "route POST /a%2Fb" {
+		t.Errorf("after another request, the queue is %+v", q)
 	}
 }
 
@@ -326,8 +363,9 @@ func TestQueueSurvivesADroppedTimer(t *testing.T) {
 # Without timers, nginx cannot ask the daemon.
 location = /full {
     content_by_lua_block {
-        local overload, full = package.loaded.supervisord_overload, { full = "queue", responses = 0, busy = 0, offered = 0 }
-        overload.measured(overload.record("a"), package.loaded.supervisord_native.now(), full)
+        local overload = package.loaded.supervisord_overload
+        local limits = { all = 6, heavy = 0, patience = 0, is_trial = false, is_troubled = true }
+        overload.decided(overload.record("a"), package.loaded.supervisord_native.now(), limits)
     }
 }
 `)

@@ -14,7 +14,7 @@ local now = native.now
 local M = {}
 
 -- The seconds between two looks at the open attempts.
-local SWEEP = 0.25
+local SWEEP = 0.2
 
 -- time(2) serves as the cleanup handler, because it stores a number other than 0 at its only argument.
 ffi.cdef [[long supervisord_time(void *at) __asm__("time");]]
@@ -72,11 +72,14 @@ local function sweep(exiting)
     for n = count, 1, -1 do
         local attempt = open[n]
         avoid.unanswered(attempt, false)
-        if attempt.site.load.asked_at > 0 and gauge.is_due(attempt.site, now()) then
-            gauge.ask(attempt.site, now())
-        end
-        if exiting or (attempt.has_slot and overload.unanswered(attempt, now())) then
-            free_slot(attempt)
+        if attempt.has_slot then
+            local is_overtaken, is_notable = overload.unanswered(attempt, now())
+            if attempt.site.load.asked_at > 0 and gauge.is_due(attempt.site, now(), is_notable) then
+                gauge.ask(attempt.site, now())
+            end
+            if exiting or is_overtaken then
+                free_slot(attempt)
+            end
         end
     end
     due = 0
@@ -101,16 +104,17 @@ function M.begin(site, instance, request, client, checks)
     attempt.at = count
     attempt.freed[0] = 0
     attempt.cleanup[0] = cleanup
-    attempt.cleanup[1] = inflight.enter(request.cause and instance.grown_slots or instance.slots)
-    attempt.has_slot = true
+    attempt.is_counted, attempt.has_slot = request.is_counted, request.is_counted
+    if attempt.has_slot then
+        attempt.cleanup[1] = inflight.enter(request.cause and instance.heavy_slots or instance.slots)
+    end
     attempt.request = native.request()
     attempt.site, attempt.instance = site, instance
     attempt.client, attempt.checks = client or false, checks or false
-    attempt.route, attempt.cause, attempt.has_passed = request.route, request.cause, request.has_passed
+    attempt.route, attempt.cause, attempt.waited = request.route, request.cause, request.waited
     attempt.began = now()
-    attempt.late = false
-    overload.sent(attempt)
-    -- A site whose requests cannot wait is never measured.
+    attempt.late, attempt.is_judged = false, false
+    -- A site whose requests cannot wait is never reported.
     if gauge.is_due(site, attempt.began) and ngx.var.supervisord_queue ~= "" then
         gauge.ask(site, attempt.began)
     end
@@ -134,7 +138,7 @@ local function finish(attempt, status)
         overload.abandoned(attempt, now())
     else
         -- Matching the path is too slow to do it always.
-        local may_bypass = status >= 500 or (not overload.is_calm(q) and ngx.var.supervisord_asset == "1")
+        local may_bypass = status >= 500 or (overload.is_troubled(q, now()) and ngx.var.supervisord_asset == "1")
         overload.answered(attempt, now(), may_bypass)
     end
     close(attempt)

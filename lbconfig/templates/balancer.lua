@@ -164,7 +164,7 @@ local function attach(all)
             for _, s in ipairs(of.servers) do
                 counters[s.address] = counters[s.address] or inflight.counter(s.address)
                 s.peer, s.counter = routes[s.address] or s, counters[s.address]
-                s.slots, s.grown_slots = inflight.slots(s.counter), inflight.grown_slots(s.counter)
+                s.slots, s.heavy_slots = inflight.slots(s.counter), inflight.heavy_slots(s.counter)
             end
         end
     end
@@ -570,7 +570,7 @@ function M.pick(name, method, key, cookie)
     if site.avoids then
         s, checks = avoid.steer(site, s, client)
     end
-    if overload.is_limited(site.load) then
+    if overload.is_limited(site.load, native.now()) then
         local admitted = queue.admit(site, s, request)
         if not admitted then
             return ngx.exit(ngx.DECLINED)

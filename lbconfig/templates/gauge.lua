@@ -1,17 +1,15 @@
--- Asks this host's daemon whether a site's instances are full. The daemon measures them on their hosts.
-local evidence = require "supervisord_evidence"
+-- Sends a site's counts to this host's daemon, which responds with the site's limits on this host.
 local native = require "supervisord_native"
 local overload = require "supervisord_overload"
 local M = {}
 
--- The seconds between two queries for a site with late requests, and for one without.
-local EVERY, CALM_EVERY = 0.2, 5
+-- The seconds between two reports for a site that may have trouble, and for one without.
+local EVERY, CALM_EVERY = 0.15, 5
 -- The milliseconds after which a query is abandoned.
 local TIMEOUT = 1000
 
-local REQUEST = "POST /.supervisord/full?service=%s&open=%d&responses=%.3f&work=%.3f&offered=%.3f" ..
-    " HTTP/1.0\r\nContent-Length: 0\r\n\r\n"
-local RESPONSE = "\r\n\r\nfull=(%l+) responses=([%d.]+) busy=([%d.]+) offered=([%d.]+)\n$"
+local REQUEST = "POST /.supervisord/limits?service=%s HTTP/1.0\r\nContent-Length: %d\r\n\r\n%s"
+local RESPONSE = "\r\n\r\nall=(%d+) heavy=(%d+) patience=([%d.]+) trial=(%l+) troubled=(%l+)\n$"
 
 -- The daemon's address may be nil.
 local daemon_host, daemon_port
@@ -21,13 +19,13 @@ function M.start(daemon)
 end
 
 local function query(site)
-    local request = string.format(REQUEST, site.name, overload.backlog(site), evidence.rates(site.load.evidence, native.now()))
+    local report = overload.take_report(site, native.now())
     local socket = ngx.socket.tcp()
     socket:settimeout(TIMEOUT)
     local ok, err = socket:connect(daemon_host, tonumber(daemon_port))
     if ok then
-        ok, err = socket:send(request)
-    else
+        ok, err = socket:send(string.format(REQUEST, site.name, #report, report))
+    elseif not overload.is_limited(site.load, native.now()) then
         -- nginx logs each attempt while the daemon is down.
         site.load.asked_at = native.now() + CALM_EVERY
     end
@@ -43,23 +41,22 @@ local function update(exiting, site)
         return
     end
     local response, err = query(site)
-    local full, responses, busy, offered = (response or ""):match(RESPONSE)
-    if full then
-        local measurement = { full = full, responses = tonumber(responses), busy = tonumber(busy), offered = tonumber(offered) }
-        overload.measured(site.load, native.now(), measurement)
+    local all, heavy, patience, trial, troubled = (response or ""):match(RESPONSE)
+    if all then
+        overload.decided(site.load, native.now(), {
+            all = tonumber(all), heavy = tonumber(heavy), patience = tonumber(patience),
+            is_trial = trial == "true", is_troubled = troubled == "true",
+        })
     else
-        -- The earlier evidence expires.
-        ngx.log(ngx.INFO, "supervisord has not measured ", site.name, ": ", err or "unexpected response")
+        -- The earlier limits expire.
+        ngx.log(ngx.INFO, "supervisord has no limits for ", site.name, ": ", err or "unexpected response")
     end
 end
 
--- is_due reports whether a site needs a measurement, and no worker has just asked for one.
-function M.is_due(site, now)
-    local q = site.load
-    if not daemon_host or now - q.asked_at < EVERY then
-        return false
-    end
-    return now - q.asked_at >= CALM_EVERY or not overload.is_calm(q) or evidence.is_outrun(q.evidence)
+-- is_due reports whether a site needs a report, and no worker has just sent one.
+function M.is_due(site, now, is_urgent)
+    local since = now - site.load.asked_at
+    return daemon_host and since >= EVERY and (is_urgent or since >= CALM_EVERY or overload.is_troubled(site.load, now))
 end
 
 function M.ask(site, now)

@@ -22,7 +22,7 @@ int supervisord_sem_getvalue(void *counter, int *value) __asm__("sem_getvalue");
 
 local decrement = ffi.cast("void *", C.supervisord_sem_trywait)
 local value = ffi.new("int[1]")
-local memory, grown_memory
+local memory, heavy_memory
 
 -- map returns shared memory with size bytes for each instance. It must run in nginx's master process,
 -- which keeps the memory across reloads.
@@ -36,7 +36,7 @@ function M.map(name, size)
 end
 
 function M.start()
-    memory, grown_memory = M.map("counters", SIZE), M.map("grown counters", SIZE)
+    memory, heavy_memory = M.map("counters", SIZE), M.map("grown counters", SIZE)
 end
 
 local function nth(n)
@@ -48,9 +48,9 @@ function M.slots(counter)
     return counter + SIZE / 2
 end
 
--- grown_slots returns its third counter, which has those requests of the groups that have grown.
-function M.grown_slots(counter)
-    return grown_memory + (counter - memory)
+-- heavy_slots returns its third counter, which has those requests if they are heavy; see groups.lua.
+function M.heavy_slots(counter)
+    return heavy_memory + (counter - memory)
 end
 
 -- index returns the position of an instance's published address in shared memory.
@@ -60,7 +60,7 @@ function M.index(address)
         local n = shared:incr("last counter", 1, 0)
         C.supervisord_sem_init(nth(n), 1, 0)
         C.supervisord_sem_init(M.slots(nth(n)), 1, 0)
-        C.supervisord_sem_init(M.grown_slots(nth(n)), 1, 0)
+        C.supervisord_sem_init(M.heavy_slots(nth(n)), 1, 0)
         shared:add(key, n) -- fails if another worker was faster
     end
     return (shared:get(key) or 0) % COUNTERS
@@ -95,7 +95,7 @@ end
 -- reset sets all counts to 0. Requests that end later cannot make a count negative.
 function M.reset()
     for n = 1, math.min(shared:get("last counter") or 0, COUNTERS) do
-        for _, counter in ipairs({ nth(n), M.slots(nth(n)), M.grown_slots(nth(n)) }) do
+        for _, counter in ipairs({ nth(n), M.slots(nth(n)), M.heavy_slots(nth(n)) }) do
             while C.supervisord_sem_trywait(counter) == 0 do
             end
         end

@@ -1,16 +1,14 @@
--- Holds the requests that exceed the limits of overload.lua, until an instance has a free slot.
+-- Holds the requests that exceed a site's limits, until an instance has a free slot.
 --
--- The oldest request goes first, as it would in the instance. There are two exceptions:
---   - While a group that has grown keeps sending requests, the other groups go first.
---   - Once most of the longest-waiting clients give up, the newest request goes first, because each request
---     would otherwise be served just as its client leaves.
+-- The oldest request goes first, as it would in the instance. Once the daemon has found that most clients give up,
+-- the newest goes first, apart from those whose clients are more patient.
 --
 -- Each worker has its own lines. Workers cannot signal each other, so each polls for free slots.
 local ffi = require "ffi"
 local semaphore = require "ngx.semaphore"
 local attempts = require "supervisord_attempts"
 local avoid = require "supervisord_avoid"
-local evidence = require "supervisord_evidence"
+local gauge = require "supervisord_gauge"
 local groups = require "supervisord_groups"
 local inflight = require "supervisord_inflight"
 local native = require "supervisord_native"
@@ -31,13 +29,12 @@ local UPLOAD = 1024 * 1024
 -- The seconds after which a held request checks that its worker polls and that its client still waits.
 local RECHECK = 1
 
--- $supervisord_queue is "open" in a location whose requests may be held. It becomes "held LIST ADDRESS",
--- with the address of a bound client's instance, and then "released", "expired" or "unready".
+-- $supervisord_queue is "open" in a location whose requests may be held. It becomes "held KIND ADDRESS",
+-- with the kind "heavy" or "other" and the address of a bound client's instance, and then "released", "expired" or "unready".
 
 -- find returns a service's entry in the latest list.
 local find
--- lines maps a service to this worker's held requests. They are in two circular lists: "grown" for the groups
--- that have grown, and "others". A list's head is no request.
+-- lines maps a service to this worker's held requests. A line is the head of a circular list.
 local lines, held, polling = {}, 0, false
 -- scheduled_at is the time of the latest attempt to start polling, unless that attempt has succeeded.
 local scheduled_at
@@ -48,28 +45,41 @@ function M.start(lookup)
     find = lookup
 end
 
+-- is_exempt reports whether a request must not wait. An application's call of its own hostname would
+-- wait for the slot of the request that makes the call.
+local function is_exempt(site)
+    local var = ngx.var
+    local stream = var.supervisord_upgrade ~= "" or (var.http_accept or ""):find("text/event-stream", 1, true)
+    local upload = (tonumber(var.request_length) or 0) >= UPLOAD
+    -- nginx lists the hold of a released request as an attempt.
+    local repeated = var.supervisord_queue == "open" and select(2, attempts.earlier()):find("%d")
+    return var.supervisord_queue == "" or stream or upload or repeated or ngx.is_subrequest or site.callers[var.remote_addr]
+end
+
 -- classify returns the description of the current request, which is valid until the next call. It counts the
 -- request unless that has been done.
 function M.classify(site, is_retry)
     local q, var = site.load, ngx.var
-    local route_key = groups.route_key(site.seed, ngx.req.get_method(), var.request_uri)
-    local route, client = groups.lookup(route_key, groups.client_key(site.seed, avoid.current_client()), now())
-    local was_held = now() - q.held_at < RECHECK and var.supervisord_queue == "released"
-    if is_retry or was_held then
-        request.cause = groups.cause(q.traffic, route, client)
-    else
-        request.cause = overload.arrived(site, now(), route, client)
+    local is_repeated = is_retry or (now() - q.held_at < RECHECK and var.supervisord_queue == "released")
+    local route = groups.route(site.seed, ngx.req.get_method(), var.request_uri, now(), is_repeated)
+    local client = groups.client(site.seed, avoid.current_client(), now())
+    local is_troubled = overload.is_troubled(q, now())
+    if not is_repeated then
+        groups.count(q.traffic, route, client, now(), is_troubled)
     end
-    request.route, request.has_passed = route, was_held
+    request.cause = groups.cause(q.traffic, route, client)
+    -- A request that cannot wait must not take the slots of those that can. Finding out is too slow to do it always.
+    request.is_counted = (request.cause or overload.is_brief(route)) and not (is_troubled and is_exempt(site))
+    if request.is_counted and not is_repeated then
+        overload.arrived(q, request.cause)
+    end
+    request.route, request.waited = route, is_repeated and ngx.now() - ngx.req.start_time() or 0
     return request
 end
 
-local function newest_first(site)
-    return evidence.is_losing(site.load.evidence)
-end
-
-local function others_first(site)
-    return overload.has_grown_group(site.load, now())
+-- held returns the number of a site's requests that wait in all workers.
+function M.held(site)
+    return inflight.count(inflight.slots(site.held)) + inflight.count(inflight.heavy_slots(site.held))
 end
 
 -- share_of returns the fraction of the limit that an instance may fill with the others' excess.
@@ -81,32 +91,17 @@ local function share_of(site, s)
     return s.canary and stable.total > 0 and math.min(1, s.weight * #stable.servers / stable.total) or 1
 end
 
--- occupied returns the slots of an instance that count for a request. One that goes first ignores the groups that have grown.
-local function occupied(s, goes_first)
-    return goes_first and inflight.count(s.slots) or overload.depth(s)
-end
-
 -- emptiest returns the instance with the most free slots.
-local function emptiest(site, s, most, goes_first)
-    local most_free = most - occupied(s, goes_first)
+local function emptiest(site, s, most)
+    local most_free = most - overload.depth(s)
     for _, other in ipairs(site.members) do
         local share = share_of(site, other)
-        local free = share * most - occupied(other, goes_first)
+        local free = share * most - overload.depth(other)
         if share > 0 and free > most_free then
             s, most_free = other, free
         end
     end
     return s
-end
-
--- is_exempt reports whether a request must not wait. An application's call of its own hostname would
--- wait for the slot of the request that makes the call.
-local function is_exempt(site)
-    local var = ngx.var
-    local stream = var.supervisord_upgrade ~= "" or (var.http_accept or ""):find("text/event-stream", 1, true)
-    local upload = (tonumber(var.request_length) or 0) >= UPLOAD
-    local repeated = select(2, attempts.earlier()):find("%d")
-    return stream or upload or repeated or ngx.is_subrequest or site.callers[var.remote_addr]
 end
 
 -- name_cause stores the group of a held request for the report.
@@ -118,37 +113,24 @@ end
 
 -- admit returns the instance for a classified request for which the balancer has chosen s, or nil if the request must wait.
 function M.admit(site, s, classified)
-    local most, most_grown = overload.limits(site, now())
-    local state, cause = ngx.var.supervisord_queue, classified.cause
-    local goes_first = not cause and (most == math.huge or others_first(site))
-    classified.has_passed = goes_first or newest_first(site)
-    if state == "" or s.health.avoided then
+    local q, state, cause = site.load, ngx.var.supervisord_queue, classified.cause
+    if s.health.avoided or not classified.is_counted then
         return s
     end
-    if not site.binds and occupied(s, goes_first) >= most then
-        s = emptiest(site, s, most, goes_first)
+    local room, heavy_room, most = overload.room(site)
+    if not site.binds and overload.depth(s) >= most then
+        s = emptiest(site, s, most)
     end
-    local has_turn = site.binds or classified.has_passed or inflight.count(site.held) == 0
-    local has_slot = occupied(s, goes_first) < most and not (cause and overload.level(site, now()) >= most_grown)
-    if (has_turn and has_slot) or state ~= "open" or is_exempt(site) then
+    local is_crowded = cause and heavy_room < 1
+    local has_turn = q.patience > 0 or (not cause and room == math.huge) or M.held(site) == 0
+    local has_slot = (has_turn and room >= 1) or (site.binds and overload.depth(s) < most)
+    if (has_slot and not is_crowded) or state ~= "open" then
         return s
     end
-    if cause then
-        name_cause(site.load, cause)
+    if is_crowded then
+        name_cause(q, cause)
     end
-    ngx.var.supervisord_queue = (cause and "held grown " or "held others ") .. (site.binds and s.address or "")
-end
-
--- first returns the entry of two lists that is next in a direction, or nil if both are at their heads.
-local function first(direction, one, other)
-    if not one.began or not other.began then
-        return one.began and one or other.began and other or nil
-    end
-    return (one.began <= other.began) == (direction == "newer") and one or other
-end
-
-local function oldest(line)
-    return first("newer", line.grown.newer, line.others.newer)
+    ngx.var.supervisord_queue = (cause and "held heavy " or "held other ") .. (site.binds and s.address or "")
 end
 
 local function leave(entry, outcome)
@@ -160,9 +142,9 @@ local function leave(entry, outcome)
     end
     if outcome ~= "released" then
         entry.load.shed = entry.load.shed + 1
-        if entry.began <= oldest(entry.line).began + SLACK then
-            evidence.ended(entry.load.evidence, true)
-        end
+    end
+    if outcome == "abandoned" then
+        overload.dropped(entry.load, entry.is_heavy, now() - entry.began)
     end
     entry.outcome = outcome
     entry.older.newer, entry.newer.older = entry.newer, entry.older
@@ -171,63 +153,55 @@ local function leave(entry, outcome)
     entry.wakeup:post(1)
 end
 
--- claims_turn reports whether no other worker has a request that should go before this one.
-local function claims_turn(site, entry)
-    local q = site.load
-    local rank = newest_first(site) and entry.began or -entry.began
+-- claims_turn reports whether no other worker has a request with a higher rank.
+local function claims_turn(q, rank)
     if rank >= q.turn or now() - q.turn_at > CLAIM then
         q.turn, q.turn_at = rank, now()
     end
     return rank >= q.turn - SLACK
 end
 
--- free_slots returns the free slots by address, and the number of those that any request can take.
-local function free_slots(site, most, goes_first)
-    local free, shared, all = {}, nil, 0
+-- release lets the requests of a line take the free slots. A bound client also goes if its own instance has one.
+local function release(site, line)
+    local q, free = site.load, {}
+    local room, heavy_room, most = overload.room(site)
     for _, s in ipairs(site.members) do
-        local taken, share = occupied(s, goes_first), share_of(site, s)
-        free[s.address] = math.max(0, most - taken)
-        all = all + free[s.address]
-        if share > 0 then
-            shared = (shared or 0) + math.max(0, share * most - taken)
-        end
+        free[s.address] = most - overload.depth(s)
     end
-    return free, shared or all
-end
 
--- A list without requests.
-local NO_LIST = {}
-NO_LIST.older, NO_LIST.newer = NO_LIST, NO_LIST
-
--- release lets the requests of two lists take the slots up to most. Only grown_room of the first list may go.
-local function release(site, most, grown_list, grown_room, others_list)
-    local goes_first = grown_list == NO_LIST
-    local free, total = free_slots(site, most, goes_first)
-    local direction = newest_first(site) and "older" or "newer"
-    local grown, other = grown_list[direction], others_list[direction]
-    while true do
-        local entry = first(direction, grown_room > 0 and grown or NO_LIST, other)
-        local own = entry and free[entry.address]
-        if not entry or not (own or ((goes_first or claims_turn(site, entry)) and total >= 1)) then
-            return
-        elseif not own then
-            total = total - 1
-            leave(entry, "released")
-        elseif own > 0 then
+    -- offer returns false if no later request can go either.
+    local function offer(entry, rank)
+        local own = free[entry.address]
+        if entry.is_heavy and heavy_room < 1 then
+            return true
+        elseif own and own >= 1 then
             free[entry.address] = own - 1
+        elseif not claims_turn(q, rank) or room < 1 then
+            return own ~= nil
+        end
+        room, heavy_room = room - 1, heavy_room - (entry.is_heavy and 1 or 0)
+        leave(entry, "released")
+        return true
+    end
+
+    local entry = line.newer
+    while entry ~= line and now() - entry.began >= q.patience do
+        if q.is_trial and q.patience > 0 and not (entry.is_heavy and heavy_room < 1) then
             leave(entry, "released")
+        elseif not offer(entry, now() - entry.began) then
+            return
         end
-        if entry == other then
-            other = other[direction]
-        else
-            grown, grown_room = grown[direction], grown_room - (entry.outcome and 1 or 0)
-        end
+        entry = entry.newer
+    end
+    entry = line.older
+    while entry ~= line and now() - entry.began < q.patience and offer(entry, entry.began - now()) do
+        entry = entry.older
     end
 end
 
 local function release_all(line, outcome)
     while line.length > 0 do
-        leave(oldest(line), outcome)
+        leave(line.newer, outcome)
     end
 end
 
@@ -238,18 +212,14 @@ local function dispatch(name, line)
         return release_all(line, site and site.sleep and "released" or "unready")
     end
     local q = site.load
-    q.held_at, q.wait = now(), now() - oldest(line).began
-    while line.others.newer.began and overload.must_release(q, now() - line.others.newer.began) do
-        leave(line.others.newer, "released")
+    q.held_at, q.wait = now(), now() - line.newer.began
+    if gauge.is_due(site, now()) then
+        gauge.ask(site, now())
     end
-    q.grown_held_at = line.grown.newer.began and now() or q.grown_held_at
-    local most, most_grown = overload.limits(site, now())
-    if not overload.is_limited(q) then
-        release_all(line, "released")
-    elseif line.others.newer.began and others_first(site) then
-        release(site, most, NO_LIST, 0, line.others)
+    if overload.is_limited(q, now()) then
+        release(site, line)
     else
-        release(site, most, line.grown, most_grown - overload.level(site, now()), line.others)
+        release_all(line, "released")
     end
 end
 
@@ -292,37 +262,39 @@ local function longest_line()
     return longest
 end
 
-local function new_list()
-    local head = {}
-    head.older, head.newer = head, head
-    return head
+-- expendable returns the oldest heavy request of a line, which must not push the others out, or else its oldest request.
+local function expendable(line)
+    local entry = line.newer
+    while entry ~= line and not entry.is_heavy do
+        entry = entry.newer
+    end
+    return entry ~= line and entry or line.newer
 end
 
-local function join(name, site, list, address)
-    local line = lines[name] or { length = 0, grown = new_list(), others = new_list() }
+local function join(name, site, is_heavy, address)
+    local line = lines[name] or { length = 0 }
+    line.older, line.newer = line.older or line, line.newer or line
     lines[name] = line
     if line.length >= PER_SITE or held >= PER_WORKER then
-        -- A group that has grown must not push the others out.
-        local longest = longest_line()
-        leave(longest.grown.newer.began and longest.grown.newer or longest.others.newer, "expired")
+        leave(expendable(longest_line()), "expired")
     end
-    local entry = { line = line, load = site.load, address = address, began = now(), wakeup = semaphore.new() }
-    local head = line[list]
-    entry.socket = native.socket()
-    entry.older, entry.newer = head.older, head
-    entry.older.newer, head.older = entry, entry
+    local entry = { line = line, load = site.load, is_heavy = is_heavy, address = address, began = now() }
+    entry.wakeup, entry.socket = semaphore.new(), native.socket()
+    entry.older, entry.newer = line.older, line
+    entry.older.newer, line.older = entry, entry
     line.length = line.length + 1
     held = held + 1
     return entry
 end
 
 -- wait holds the current request for up to timeout seconds, and returns the new value of $supervisord_queue.
-local function wait(name, list, address, timeout)
+local function wait(name, is_heavy, address, timeout)
     local site = find(name)
     if not site then
         return "unready"
     end
-    local entry, counted = join(name, site, list, address), inflight.enter(site.held)
+    local entry = join(name, site, is_heavy, address)
+    local counted = inflight.enter(is_heavy and inflight.heavy_slots(site.held) or inflight.slots(site.held))
     ngx.on_abort(function()
         leave(entry, "abandoned")
         ngx.exit(499)
@@ -335,7 +307,10 @@ local function wait(name, list, address, timeout)
             leave(entry, "abandoned")
         end
     end
-    leave(entry, "expired")
+    if not entry.outcome then
+        overload.dropped(entry.load, is_heavy, now() - entry.began)
+        leave(entry, "expired")
+    end
     inflight.leave(counted)
     return entry.outcome
 end
@@ -343,9 +318,9 @@ end
 -- hold handles nginx's own 502. It returns only if the request is not one that admit has turned away.
 -- The suffix is that of the site's named locations.
 function M.hold(name, suffix, timeout)
-    local list, address = ngx.var.supervisord_queue:match("^held (%l+) (.*)$")
-    if list then
-        local outcome = wait(name, list, address, timeout)
+    local kind, address = ngx.var.supervisord_queue:match("^held (%l+) (.*)$")
+    if kind then
+        local outcome = wait(name, kind == "heavy", address, timeout)
         if outcome == "abandoned" then
             return ngx.exit(499)
         end
@@ -356,7 +331,7 @@ end
 
 -- report returns the state of a site's queue, as JSON.
 function M.report(site)
-    local q, count = site.load, inflight.count(site.held)
+    local q, count = site.load, M.held(site)
     local cause = now() - q.cause_at < NAMED and ffi.string(q.cause):gsub('[%c"\\\127-\255]', "?") or ""
     return string.format('{"held":%d,"seconds":%.3f,"served":%d,"shed":%d,"cause":"%s"}',
         count, count > 0 and q.wait or 0, q.responses, q.shed, cause)

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/overload"
 	"github.com/supervisord/supervisord/internal/decide/preflight"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -80,10 +81,10 @@ const (
 	Rehearse Call[RehearseOrder, exchange.Rehearsal] = "rehearse"
 	// Purge removes responses from nginx's cache, and returns their number.
 	Purge Call[exchange.PurgeOrder, int] = "purge"
-	// Gauge measures whether the host's instances of a site are full.
-	Gauge Call[GaugeQuery, GaugeReading] = "gauge"
 	// Strikes gives the host's nginx the evidence of the caller's nginx on sick instances.
 	Strikes Call[string, None] = "strikes"
+	// Limits reports a site's requests to the host that decides its limits.
+	Limits Call[LimitsQuery, overload.Limits] = "limits"
 	// LongRequests counts the requests for which the host's nginx has waited for about the default
 	// drain time, by the address of their instance.
 	LongRequests Call[None, map[string]int] = "long-requests"

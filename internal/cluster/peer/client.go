@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/overload"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -168,9 +169,9 @@ func (c *Client) Purge(ctx context.Context, address string, o exchange.PurgeOrde
 	return Purge.Call(ctx, c, address, o)
 }
 
-// Gauge makes the call of the same name.
-func (c *Client) Gauge(ctx context.Context, address string, q GaugeQuery) (GaugeReading, error) {
-	return Gauge.Call(ctx, c, address, q)
+// Limits makes the call of the same name.
+func (c *Client) Limits(ctx context.Context, address string, q LimitsQuery) (overload.Limits, error) {
+	return Limits.Call(ctx, c, address, q)
 }
 
 // Strikes makes the call of the same name.

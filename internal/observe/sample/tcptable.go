@@ -36,8 +36,6 @@ type tableSocket struct {
 	// received is the receive queue: bytes, or pending connections for a
 	// listening socket.
 	received int
-	// isUnaccepted is set for a connection that no process has accepted yet.
-	isUnaccepted bool
 }
 
 // Listening returns the sorted non-loopback TCP ports on which a process's
@@ -124,8 +122,7 @@ func scanTable(path, state string, f func(tableSocket)) (err error) {
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		// A connection gets its inode, the tenth field, when it is accepted.
-		f(tableSocket{local, remote, received, len(fields) > 9 && string(fields[9]) == "0"})
+		f(tableSocket{local, remote, received})
 	}
 	return lines.Err()
 }

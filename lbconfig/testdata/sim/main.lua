@@ -1,8 +1,6 @@
 -- Plays generated workloads through the shipped rules and through a plain twin, and prints a line of JSON for each.
 --
--- Run it in this directory:
---
---   luajit main.lua FIRST_SEED COUNT [STEP [MIXED_KIND]]
+-- rules_test.go runs it with the arguments FIRST_SEED COUNT STEP [KIND], and responds to each report of a host.
 jit.opt.start("maxtrace=8000", "maxmcode=16384")
 local play = require "play"
 local workloads = require "workloads"
@@ -27,10 +25,10 @@ local function report(w, ours, plain)
         avoided[#avoided + 1] = string.format('"%d":%.1f', port, seconds)
     end
     return string.format('{"seed":%d,"kind":"%s","group":"%s","limit":"%s","instances":%d,"hosts":%d,"workers":%d,"spread":%.1f,' ..
-        '"patience":%d,"capacity":%.1f,"usual":%.1f,"factor":%.1f,"has_job":%s,"classes":[%s],"avoided":{%s},' ..
+        '"patience":%d,"capacity":%.1f,"usual":%.1f,"factor":%.1f,"split":"%s","classes":[%s],"avoided":{%s},' ..
         '"longest_wait":%.1f,"cause":"%s","completed":[%s]}',
         w.seed, w.kind, w.group, w.limit, w.instances, w.hosts, w.workers, w.spread,
-        w.patience, w.capacity, w.usual, w.factor or 0, w.job_to > 0, table.concat(classes, ","), table.concat(avoided, ","),
+        w.patience, w.capacity, w.usual, w.factor or 0, w.split, table.concat(classes, ","), table.concat(avoided, ","),
         ours.longest_wait, ours.cause or "", completed(ours))
 end
 

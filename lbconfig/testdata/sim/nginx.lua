@@ -1,6 +1,6 @@
 -- A model of nginx that runs the shipped modules. It replaces the ngx API, native.lua and sleep.lua.
 --
--- A request has the variables of nginx as fields. The caller sets M.forward, M.reject and M.measure.
+-- A request has the variables of nginx as fields. The caller sets M.forward, M.reject and M.decide.
 local bit = require "bit"
 local ffi = require "ffi"
 local clock = require "clock"
@@ -85,7 +85,8 @@ semaphore.__index = semaphore
 
 local function wake(waiter)
     local thread = waiter.thread
-    if thread then
+    -- nginx stops the thread of a request that has ended.
+    if thread and not waiter.request.ended then
         waiter.thread = false
         enter(waiter.request)
         resume(thread)
@@ -124,7 +125,7 @@ function socket:send(request)
 end
 
 function socket:receive()
-    local answer = M.measure(self.host, self.request, sleep)
+    local answer = M.decide(self.host, self.request, sleep)
     return answer and "HTTP/1.0 200 OK\r\n\r\n" .. answer .. "\n"
 end
 
@@ -165,7 +166,10 @@ end
 ngx = {
     DECLINED = -5, HTTP_BAD_GATEWAY = 502, HTTP_GATEWAY_TIMEOUT = 504,
     now = now, sleep = sleep, log = ignore, exit = ignore, crc32_short = hash, crc32_long = hash,
-    req = { get_method = function() return current and current.method or "POST" end },
+    req = {
+        get_method = function() return current and current.method or "POST" end,
+        start_time = function() return UPTIME + current.at end,
+    },
     socket = {}, timer = {},
 }
 
@@ -257,7 +261,7 @@ end
 local pick
 
 local function hold(request)
-    request.location = false
+    request.location, request.upstream_status = false, "502"
     request.worker.queue.hold("web", "", QUEUE_TIMEOUT)
     request.on_abort = false
     if request.location == "@resume" then
@@ -272,7 +276,7 @@ function pick(request)
         return
     end
     enter(request)
-    request.worker.balancer.pick("web", "least_conn")
+    request.worker.balancer.pick("web", request.plan.key and "hash" or "least_conn", request.plan.key)
     if request.port then
         return M.forward(request)
     end
@@ -284,7 +288,7 @@ end
 local function accept(worker, request)
     request.worker, request.cleanups = worker, {}
     request.uri, request.remote_addr = request.request_uri, request.binary_remote_addr
-    request.supervisord_queue, request.supervisord_upgrade = "open", ""
+    request.supervisord_queue, request.supervisord_upgrade = request.plan and request.plan.is_internal and "" or "open", ""
 end
 
 -- receive passes a new request to a worker. The balancer sets its port.

@@ -6,20 +6,18 @@ local workloads = require "workloads"
 
 -- nginx's read timeout, and the seconds between two of the daemon's polls.
 local READ_TIMEOUT, POLL = 60, 2
--- The seconds for which the daemon measures, and the fractions of its measurements that are lost and wrong.
-local MEASURING, LOST, WRONG = 0.2, 0.1, 0.03
--- The seconds for which the daemon retains a host's rates.
-local RATES_MAX_AGE = 1.5
+-- The fraction of the reports that the daemon does not respond to.
+local LOST = 0.03
 
--- rates has the latest rates that each host has sent to the daemon.
-local w, result, instances, hosts, rates, arrived
+-- direct balances the requests of the callers that bypass nginx.
+local w, result, instances, hosts, direct, arrived
 
 local function finish(request, status)
     if request.ended then
         return
     end
     request.ended = true
-    if hosts.are_plain then
+    if request.open then
         request.open[request.port] = request.open[request.port] - 1
     else
         nginx.finish(request, status)
@@ -39,7 +37,7 @@ end
 
 local function respond(request)
     local fails = request.port <= w.failing and clock.now > workloads.START and request.plan.luck < w.error_rate
-    finish(request, fails and 500 or 200)
+    finish(request, (fails or request.plan.fails) and 500 or 200)
 end
 
 local function time_out(request)
@@ -76,12 +74,14 @@ function arrived(plan)
     result.requests = result.requests + 1
     local request = {
         plan = plan, id = result.requests, work = plan.work, wait = plan.wait, ended = false, port = false,
-        method = "GET", request_uri = plan.path, binary_remote_addr = plan.client,
+        at = clock.now, open = false, method = "GET", request_uri = plan.path, binary_remote_addr = plan.client,
     }
     -- The twin gets each request on the same host.
-    local host = hosts[math.floor(plan.luck * 1e6) % #hosts + 1]
+    local host = hosts[plan.host]
     clock.after(w.classes[plan.class].patience, finish, request)
-    if hosts.are_plain then
+    if plan.is_direct then
+        return send_plainly(direct, request)
+    elseif hosts.are_plain then
         return send_plainly(host, request)
     end
     nginx.receive(host[math.random(#host)], request)
@@ -94,39 +94,18 @@ local function arrive(n)
     end
 end
 
--- sum_rates adds up the hosts' recent rates, with the work as a fraction of the declared workers.
-local function sum_rates()
-    local responses, work, offered = 0, 0, 0
-    for _, r in ipairs(rates) do
-        if clock.now - r.at < RATES_MAX_AGE then
-            responses, work, offered = responses + r[1], work + r[2], offered + r[3]
-        end
+-- decide passes a host's report to the rule, which runs in the test that has started this process.
+local function decide(host, request, sleep)
+    local is_silent = clock.now > w.silent_from and clock.now < w.silent_to
+    sleep(w.message_delay * math.random())
+    if is_silent or math.random() < LOST then
+        return nil
     end
-    local workers = w.limit == "declared" and (w.declared or w.workers) * #instances or math.huge
-    return responses, work / workers, offered / workers
-end
-
--- measure models the daemon, which reads each instance twice.
-local function measure(host, request, sleep)
-    local own = { at = clock.now, request:match("responses=([%d.]+)&work=([%d.]+)&offered=([%d.]+)") }
-    rates[host] = rates[host] or #rates + 1
-    rates[rates[host]] = own
-    local was_full, full = {}, 0
-    for n, i in ipairs(instances) do
-        was_full[n] = i:is_full()
-    end
-    sleep(MEASURING)
-    for n, i in ipairs(instances) do
-        full = full + (was_full[n] and i:is_full() and 1 or 0)
-    end
-    local cause = w.limit == "accept" and "queue" or "cpu"
-    local is_full = (w.limit == "cpu" or w.limit == "accept") and 2 * full > #instances
-    if math.random() < WRONG then
-        is_full = not is_full
-    end
-    local has_job = clock.now > w.job_from and clock.now < w.job_to
-    cause = is_full and cause or has_job and "cpu" or "no"
-    return math.random() > LOST and string.format("full=%s responses=%.3f busy=%.3f offered=%.3f", cause, sum_rates())
+    io.write(string.format('{"now":%.3f,"host":"%d","report":%s}\n', clock.now + 1, host, request:match("{.*")))
+    io.flush()
+    local limits = io.read()
+    sleep(w.message_delay * math.random())
+    return limits
 end
 
 local function poll()
@@ -143,7 +122,7 @@ local function poll()
     end
 end
 
-nginx.forward, nginx.reject, nginx.measure = forward, reject, measure
+nginx.forward, nginx.reject, nginx.decide = forward, reject, decide
 
 -- lose_instances takes instances out of the lists. They finish their requests.
 local function lose_instances()
@@ -169,7 +148,7 @@ end
 -- The result has the requests sent and failed by class, those completed by second, and the seconds for
 -- which each avoided instance was avoided.
 return function(workload, is_plain)
-    w, instances, rates = workload, {}, {}
+    w, instances = workload, {}
     result = { requests = 0, sent = {}, failed = {}, completed = {}, avoided = {}, longest_wait = 0 }
     for n in ipairs(w.classes) do
         result.sent[n], result.failed[n] = 0, 0
@@ -177,7 +156,7 @@ return function(workload, is_plain)
     for port = 1, w.instances do
         instances[port] = (w.limit == "cpu" and instance.cpu or instance.pool)(w.workers, respond)
     end
-    clock.now = 0
+    clock.now, direct = 0, plain_hosts()[1]
     hosts = is_plain and plain_hosts() or nginx.start(w.hosts, w.instances, w.canaries)
     math.randomseed(w.seed)
     clock.at(w.requests[1].at, arrive, 1)

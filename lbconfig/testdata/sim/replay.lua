@@ -8,7 +8,7 @@ local nginx = require "nginx"
 
 local host, avoided
 
-function nginx.measure() end
+function nginx.decide() end
 
 local function finish(request)
     nginx.finish(request, request.status ~= 0 and request.status or nil)

@@ -43,12 +43,39 @@ local function class(w, name, patience, uncounted)
     return #w.classes
 end
 
+-- random_id returns eight letters and digits. A quarter of these IDs have no digit, and look like a word.
+local function random_id()
+    local characters, id = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789", ""
+    for _ = 1, 8 do
+        local n = math.random(#characters)
+        id = id .. characters:sub(n, n)
+    end
+    return id
+end
+
+local function path_of(w, traffic)
+    local path = traffic.path or (w.has_one_route and PAGES[1] or page())
+    return traffic.has_ids and path .. random_id() or path
+end
+
+-- host_of spreads requests over the hosts by w.split. In the splits "one" and "apart", a crawler
+-- uses only the first host, and in "apart" no one else does.
+local function host_of(w, traffic)
+    if w.hosts == 1 or (traffic.is_crawler and (w.split == "one" or w.split == "apart")) then
+        return 1
+    elseif w.split == "apart" then
+        return math.random(2, w.hosts)
+    end
+    return w.split == "uneven" and math.random() < 0.7 and 1 or math.random(w.hosts)
+end
+
 -- add adds a request. Its path and client are a visitor's unless the traffic sets them, and wait may be a function of the time.
 local function add(w, traffic, at)
     local wait = type(traffic.wait) == "function" and traffic.wait(at) or traffic.wait or 0
     w.requests[#w.requests + 1] = {
-        at = at, class = traffic.class, path = traffic.path or (w.has_one_route and PAGES[1] or page()),
+        at = at, class = traffic.class, path = path_of(w, traffic), host = host_of(w, traffic), is_direct = traffic.is_direct or false,
         client = address(traffic.client or math.random(w.addresses)), luck = math.random(),
+        is_internal = traffic.is_internal or false, fails = traffic.fails or false, key = w.key or false,
         work = around(w, traffic.work), wait = traffic.exact and wait or around(w, wait), repeat_until = traffic.repeat_until or 0,
     }
 end
@@ -180,27 +207,37 @@ function healthy.errors(w)
     w.failing, w.error_rate = w.instances, between(0.01, 0.3)
 end
 
--- The sites of these kinds are below their capacity too, but they are measured as full.
-local misleading = {}
-
--- A job starts to use the CPU that requests leave, and slows the database.
-function misleading.job(w)
+-- A job slows the database, perhaps during a surge.
+function healthy.job(w)
     local slow = between(0.7, w.patience / 3)
-    w.job_from, w.job_to = START - one_of(0, between(1, 15)), one_of(START + 5, STOP)
     local pages = visitors(w, function(at)
         return w.work + ((at > START and at < STOP) and slow or 0)
     end)
     arrive(w, pages, START, STOP, w.usual * one_of(0.001, 0.001, 1))
 end
 
--- A dependency slows down during a surge, and in_flight is only a threshold for scaling.
-function misleading.threshold(w)
-    w.limit, w.declared = "declared", math.ceil(w.usual * w.work / w.instances / between(0.5, 0.9))
-    healthy.dependency(w)
-end
-
 -- The sites of these kinds are full for a while, but their clients can wait.
 local busy = {}
+
+-- The callers of a batch job bypass nginx, and each sends its next request after a response. Visitors may surge meanwhile.
+function busy.batch(w)
+    w.usual = math.min(w.usual, 0.5 * w.capacity)
+    local pages, rate = visitors(w), one_of(w.usual, w.usual, 1.7 * w.usual)
+    arrive(w, pages, START + between(1, 20), STOP, rate - w.usual + 0.001)
+    local job = { class = class(w, "job", 60), work = w.work * one_of(1, 4), is_direct = true, repeat_until = STOP - 10 }
+    for _ = 1, (w.capacity - rate) * w.patience * between(0.1, 0.5) * w.work / job.work do
+        add(w, job, START + math.random())
+    end
+end
+
+-- A front end that renders on the server calls the instances directly, and shares a short surge with the visitors.
+function busy.frontend(w)
+    local factor, part = between(1.1, 2), between(0.2, 0.8)
+    local to = START + math.min(40, 0.6 * w.patience / (factor - 1))
+    local excess = factor * w.capacity - w.usual
+    arrive(w, visitors(w), START, to, (1 - part) * excess)
+    arrive(w, { class = class(w, "calls", w.patience), work = w.work, is_direct = true }, START, to, part * excess)
+end
 
 function busy.burst(w)
     visitors(w)
@@ -223,7 +260,7 @@ function busy.database(w)
     local pages = { class = class(w, "pages", w.patience), work = w.work }
     arrive(w, pages, 0, START, w.usual)
     arrive(w, pages, START + lasts, END, w.usual)
-    pages.work, w.limit = load * w.instances * w.workers / w.usual, one_of("accept", "accept", "declared")
+    pages.work, w.limit = load * w.instances * w.workers / w.usual, "pool"
     arrive(w, pages, START, START + lasts, w.usual)
 end
 
@@ -255,19 +292,21 @@ end
 function troubled.crawler(w)
     w.patience, w.addresses = one_of(5, 10), VISITORS
     visitors(w)
-    local crawler = { class = class(w, "crawler", one_of(5, 20), true), client = VISITORS + 1, work = w.work }
+    local crawler = { class = class(w, "crawler", one_of(5, 20), true), client = VISITORS + 1, work = w.work, is_crawler = true }
     if math.random(4) > 1 then
         crawler.path, crawler.client, crawler.work = "/archive/7", one_of(false, VISITORS + 1), between(0.5, 3)
     end
     arrive(w, crawler, START, STOP, between(1.5, 5) * w.instances * w.workers / crawler.work)
 end
 
--- A crawler floods a slow route of a small site, from the address of the visitors' proxy.
+-- A crawler floods a slow route of a small site with random IDs, perhaps from the address of the visitors' proxy.
 function troubled.archive(w)
-    w.instances, w.workers, w.hosts, w.patience, w.spread, w.addresses = 3, 4, 1, 5, 0.1, 1
-    w.work, w.usual, w.limit = 0.06, 15, one_of("accept", "declared", "hidden", "hidden")
+    w.instances, w.workers, w.patience, w.spread, w.limit = 3, 4, 5, 0.1, "pool"
+    w.work, w.usual = 0.06, 15
     visitors(w)
-    arrive(w, { class = class(w, "crawler", one_of(5, 20), true), path = "/archive/7", work = 2 }, START, STOP, 30)
+    local crawler = { class = class(w, "crawler", one_of(5, 20), true), path = "/archive/", has_ids = true, work = 2, is_crawler = true }
+    crawler.client = w.addresses > 1 and VISITORS + 1
+    arrive(w, crawler, START, STOP, between(10, 31))
 end
 
 -- One of two instances hangs, and later a dependency slows down.
@@ -309,10 +348,9 @@ function mixed.full_with_hangs(w)
     arrive(w, hanging, START + 20, START + 22, 20 * w.capacity)
 end
 
--- A dependency slows down just after a site was full. A job may keep the CPU full.
+-- A dependency slows down just after a site was full.
 function mixed.full_then_slow(w)
     w.limit, w.hosts, w.patience = "cpu", 1, 10
-    w.job_from, w.job_to = START, one_of(0, STOP)
     local from, slow = START + between(5, 25), between(1, 4)
     local pages = { class = class(w, "pages", w.patience), work = w.work }
     function pages.wait(at)
@@ -322,17 +360,16 @@ function mixed.full_then_slow(w)
     arrive(w, pages, START, START + 4, 2 * w.capacity - w.usual)
 end
 
--- A site was full a while ago, and a job still keeps its CPU full. Clients then start long polls.
+-- A site was full a while ago. Clients then start long polls.
 function mixed.full_then_polls(w)
     overload(w, "cpu", START + 3)
-    w.job_from, w.job_to = START, STOP
     local polls = { class = class(w, "polls", 22), path = "/poll", work = w.work / 50, wait = 20, exact = true }
     arrive(w, polls, START + 40, START + 44, 100)
 end
 
--- A job takes the CPU during a surge, and all requests then take most of their clients' patience.
+-- During a surge, all requests take most of their clients' patience.
 function mixed.long_lock(w)
-    w.hosts, w.patience, w.job_from, w.job_to = 1, 30, START, STOP
+    w.hosts, w.patience = 1, 30
     local slow = between(10, 22)
     local pages = { class = class(w, "pages", w.patience), work = w.work / 20, exact = true }
     function pages.wait(at)
@@ -342,16 +379,74 @@ function mixed.long_lock(w)
     arrive(w, pages, START, STOP, w.usual)
 end
 
--- A crawler floods a slow route through three hosts, each of which sees only its own part of the crowd.
-function mixed.shared_archive(w)
-    w.instances, w.workers, w.hosts, w.patience, w.spread, w.addresses = 3, 4, 3, 5, 0.1, 1
-    w.work, w.usual, w.limit = 0.02, 15, "hidden"
+-- The daemon is silent for a part of an overload.
+function mixed.silent_daemon(w)
+    w.silent_from = START + between(1, 30)
+    w.silent_to = w.silent_from + between(1, 30)
+    one_of(troubled.overload, troubled.crawler, busy.surge)(w)
+end
+
+-- A batch job uses two instances with two workers each directly, beside visitors who need few of those workers.
+function mixed.small_batch(w)
+    w.instances, w.workers, w.hosts, w.patience, w.limit, w.spread = 2, 2, 1, 8, "pool", 0.1
+    w.work, w.usual = 0.05, 12
     visitors(w)
-    arrive(w, { class = class(w, "crawler", 5, true), path = "/archive/7", work = 2 }, START, STOP, 15)
+    local job = { class = class(w, "job", 60), work = 0.2, is_direct = true, repeat_until = START + 50 }
+    for _ = 1, 24 do
+        add(w, job, START)
+    end
+end
+
+
+-- A service gets internal calls too, which nginx cannot hold. They share a short surge with the visitors.
+function mixed.internal_calls(w)
+    local factor, part = between(1.1, 2), between(0.5, 0.95)
+    local to = START + math.min(40, 0.6 * w.patience / (factor - 1))
+    local pages = { class = class(w, "pages", w.patience), work = w.work }
+    local calls = { class = class(w, "calls", w.patience), work = w.work, is_internal = true }
+    for _, kind in ipairs({ { pages, 1 - part }, { calls, part } }) do
+        arrive(w, kind[1], 0, END, kind[2] * w.usual)
+        arrive(w, kind[1], START, to, kind[2] * (factor * w.capacity - w.usual))
+    end
+end
+
+-- slow_beside_feature makes the pages slow for another reason than a popular slow feature. It returns the
+-- time at which their requests end.
+local function slow_beside_feature(w)
+    local from, delay, slow = START + between(1, 6), between(0.7, 2), between(3, 10)
+    local pages = { class = class(w, "pages", w.patience), work = w.work / 20 }
+    function pages.wait(at)
+        return w.work + ((at > from and at < from + 15) and delay or 0)
+    end
+    local calls = { class = class(w, "calls", slow + 10), path = "/ask", work = w.work / 50, wait = slow, exact = true }
+    arrive(w, calls, 0, START, 0.3)
+    arrive(w, calls, START, STOP, between(3, 25))
+    arrive(w, pages, 0, from + 2, w.usual)
+    return from + 2, pages
+end
+
+-- The pages then become rare.
+function mixed.rare_pages(w)
+    local from, pages = slow_beside_feature(w)
+    arrive(w, pages, from, END, 0.4)
+end
+
+-- The pages then fail quickly, as behind a circuit breaker.
+function mixed.failing_pages(w)
+    local from, pages = slow_beside_feature(w)
+    pages.fails, pages.wait = true, 0.01
+    arrive(w, pages, from, END, w.usual)
+end
+
+-- A hash sends all requests of a short surge to one of six instances.
+function mixed.one_key(w)
+    w.instances, w.hosts, w.limit, w.key = 6, 1, "pool", "one"
+    w.work, w.capacity, w.usual = w.workers / 40, 40, 20
+    busy.surge(w)
 end
 
 M.kinds = {}
-for group, kinds in pairs({ healthy = healthy, misleading = misleading, busy = busy, troubled = troubled }) do
+for group, kinds in pairs({ healthy = healthy, busy = busy, troubled = troubled }) do
     for name, generate in pairs(kinds) do
         M.kinds[#M.kinds + 1] = { name = name, group = group, generate = generate }
     end
@@ -360,20 +455,23 @@ table.sort(M.kinds, function(a, b)
     return a.name < b.name
 end)
 
--- generate returns the workload of a seed. name may select one of the mixed kinds.
+-- generate returns the workload of a seed. name may select the kind.
 function M.generate(seed, name)
     math.randomseed(seed)
-    local kind = name and { name = name, group = "mixed", generate = mixed[name] } or M.kinds[seed % #M.kinds + 1]
+    local kind = M.kinds[seed % #M.kinds + 1]
+    if name then
+        kind = { name = name, group = "named", generate = healthy[name] or busy[name] or troubled[name] or mixed[name] }
+    end
     local w = {
         seed = seed, kind = kind.name, group = kind.group, classes = {}, requests = {}, failing = 0, ends = END,
         instances = one_of(1, 2, 3, 6), hosts = one_of(1, 1, 3), workers = one_of(2, 4, 8),
-        -- What limits an instance: its CPU, or workers with an accept queue, with in_flight, or with neither.
-        limit = one_of("cpu", "accept", "declared", "hidden"),
+        -- What limits an instance: its CPU, or a pool of workers.
+        limit = one_of("cpu", "pool", "pool"), split = one_of("even", "uneven", "one", "apart"),
+        -- The longest time that a report or its response takes, and the period in which the daemon is silent.
+        message_delay = one_of(0.02, 0.02, 0.15), silent_from = 0, silent_to = 0,
         spread = one_of(0.1, 0.3, 0.8), patience = one_of(5, 10, 30),
         has_one_route = math.random(3) == 1, addresses = one_of(1, VISITORS, VISITORS),
     }
-    -- A background job may use all the CPU that requests leave, so that a healthy site is measured as full.
-    w.job_from, w.job_to = 0, kind.group == "healthy" and math.random(8) == 1 and math.huge or 0
     w.canaries = kind.group == "busy" and w.instances > 1 and one_of(0, 0, 1) or 0
     w.work = math.min(0.3, w.instances * w.workers / between(20, 120))
     w.capacity = w.instances * w.workers / w.work
