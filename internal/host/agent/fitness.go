@@ -51,6 +51,18 @@ func servesElsewhere(c state.Cluster, service string) bool {
 	return false
 }
 
+// judgeFitness reports whether /health must fail. left is the time until it will, or 0.
+func (a *Agent) judgeFitness(c state.Cluster, cfg lbconfig.Config, unreachable []string) (unfit bool, left time.Duration) {
+	leader := a.leaderAddress()
+	if leader == "" {
+		// No leader will declare a host lost, so there is nothing to wait for.
+		if missed := missedInMinority(c, cfg, a.Host, unreachable); len(missed) > 0 {
+			return a.fitness.update(missed, leader, 0)
+		}
+	}
+	return a.fitness.update(unserved(c, cfg, a.Host, unreachable), leader, a.HostGrace+lossMargin)
+}
+
 // fitness tracks whether this host should get clients. It is safe for concurrent use.
 type fitness struct {
 	mu sync.Mutex

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -79,5 +81,91 @@ func TestNewLeaderGetsItsGracePeriodBeforeAHostIsUnfit(t *testing.T) {
 				t.Errorf("with leader %q: unfit is %t", leader, unfit)
 			}
 		})
+	}
+}
+
+// minorityScene has web on every host, and its database without a standby on a.
+func minorityScene() *statetest.Scene {
+	s := routedScene()
+	s.NoStandby()
+	addInstance(s, "web", 3, "b")
+	return s
+}
+
+func addInstance(s *statetest.Scene, service string, slot int, host string) {
+	i := s.Ready(service, slot, host)
+	h, _ := s.Build().Hosts.Get(host)
+	i.Address = fmt.Sprintf("%s:%d", h.Address, 5000+s.Instances.Len())
+	s.Instances = s.Instances.Put(i.ID, i)
+}
+
+// addService returns a change that adds a service with one instance. Web depends on it unless it is a public site.
+func addService(service state.Service, host string) func(*statetest.Scene) {
+	return func(s *statetest.Scene) {
+		s.Spec.Services[service.Name] = service
+		addInstance(s, service.Name, 1, host)
+		if service.Stateful {
+			s.Homes = s.Homes.Put(service.Name, state.Home{Service: service.Name, Host: host})
+		}
+		if !service.IsPublic() {
+			s.Web.DependsOn = append(s.Web.DependsOn, state.Dependency{Service: service.Name})
+		}
+	}
+}
+
+// checkMinority returns a check of what each host misses if it reaches only the hosts of its group. "-" is nothing.
+func checkMinority(t *testing.T, groups ...string) func(when, want string, changes ...func(*statetest.Scene)) {
+	return statetest.Rules(t, minorityScene, func(s *statetest.Scene) (verdicts string) {
+		c := s.Build()
+		cfg, _ := Sites(c, nil, "", s.Time)
+		for _, group := range groups {
+			for _, host := range strings.Split(group, "") {
+				var unreachable []string
+				for other, addresses := range withGateways(routedElsewhere(c, host), c, host) {
+					if !strings.Contains(group, other) {
+						unreachable = append(unreachable, addresses...)
+					}
+				}
+				verdicts += host + ":" + cmp.Or(strings.Join(missedInMinority(c, cfg, host, unreachable), ","), "-") + " "
+			}
+		}
+		return verdicts
+	})
+}
+
+func TestIsolatedHostIsUnfitWithoutWhatItsSitesNeed(t *testing.T) {
+	check := checkMinority(t, "a", "b", "c")
+	noDatabase := func(s *statetest.Scene) { s.Web.DependsOn = nil }
+	api := state.Service{Name: "api", Ingress: &lbconfig.Ingress{Internal: &lbconfig.Internal{}}}
+	site := func(name string) state.Service {
+		return state.Service{Name: name, Ingress: &lbconfig.Ingress{Hosts: []string{name + ".test"}}}
+	}
+	check("one host has the database", "a:- b:db c:db ")
+	check("the site needs no database", "a:- b:- c:- ", noDatabase)
+	check("the database is down", "a:- b:- c:- ", func(s *statetest.Scene) { s.Primary.Unhealthy = "no response" })
+	check("the site is closed", "a:- b:- c:- ", func(s *statetest.Scene) { s.Web.Ingress.Maintenance.On = true })
+	check("the database's host is lost", "a:- b:- c:- ", func(s *statetest.Scene) { s.A.Lost = s.Time })
+	check("one host has a worker", "a:- b:- c:- ", noDatabase, addService(state.Service{Name: "worker"}, "b"))
+	check("one host has an internal service", "a:api b:- c:api ", noDatabase, addService(api, "b"))
+	check("the site uses the database through another service", "a:- b:db c:db ", noDatabase,
+		addService(state.Service{Name: "backend", DependsOn: []state.Dependency{{Service: "db"}}}, "a"))
+	check("two hosts have data", "a:- b:- c:cache,db ",
+		addService(state.Service{Name: "cache", Stateful: true, Database: &state.Database{Engine: "redis"}}, "b"))
+	check("each host has another site", "a:- b:- c:- ", noDatabase,
+		addService(site("x"), "a"), addService(site("y"), "b"), addService(site("z"), "c"))
+	check("one host serves more sites", "a:x b:- c:x ", noDatabase, addService(site("x"), "b"))
+	check("a standby takes over", "a:db b:db c:db ", func(s *statetest.Scene) { s.Pair = statetest.New().Pair })
+}
+
+func TestHostsThatReachAMajorityStayFit(t *testing.T) {
+	checkMinority(t, "a", "bc")("the database's host is gone, and an election is due", "a:- b:- c:- ")
+	checkMinority(t, "abc")("only the daemons are down", "a:- b:- c:- ")
+	checkMinority(t, "ad", "bce")("two of five hosts have the database", "a:- d:- b:- c:- e:- ", fiveHosts)
+	checkMinority(t, "ade", "bc")("two of five hosts lack the database", "a:- d:- e:- b:db c:db ", fiveHosts)
+}
+
+func fiveHosts(s *statetest.Scene) {
+	for name, address := range map[string]string{"d": "10.0.0.4", "e": "10.0.0.5"} {
+		s.Hosts = s.Hosts.Put(name, state.Host{Name: name, Address: address, Peer: address + ":7946"})
 	}
 }

@@ -54,7 +54,11 @@ func (r *reacher) run(ctx context.Context, a *Agent) error {
 			next = ctxtime.NextTick(reachEvery)
 		}
 		c, _, _ := a.routingState()
-		r.look(ctx, a, routedElsewhere(c, a.Host))
+		at := routedElsewhere(c, a.Host)
+		if a.leaderAddress() == "" {
+			at = withGateways(at, c, a.Host)
+		}
+		r.look(ctx, a, at)
 	}
 }
 

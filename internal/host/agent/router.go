@@ -124,7 +124,7 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 	sites, next := Sites(c, r.Listen, r.Status, r.Now())
 	unreachable := r.reach.unreachable()
 	sites = withLastResorts(sites, c, unreachable)
-	unfit, untilUnfit := r.fitness.update(unserved(c, sites, r.Host, unreachable), r.leaderAddress(), r.HostGrace+lossMargin)
+	unfit, untilUnfit := r.judgeFitness(c, sites, unreachable)
 	sites.Unfit = unfit
 	sites = r.withStranded(sites, c, unreachable)
 	sites = withZone(withoutForeignLoopback(sites, c, r.Host), c, r.Host)

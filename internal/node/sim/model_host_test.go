@@ -390,7 +390,7 @@ func (h *simHost) dial(ctx context.Context, address string) error {
 			<-ctx.Done()
 			return dialError(address, ctx.Err())
 		}
-		if other.engine.Listens(address) {
+		if other.engine.Listens(address) || (address == other.address+":7947" && other.relays.hasGateway()) {
 			return nil
 		}
 	}

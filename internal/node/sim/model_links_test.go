@@ -63,6 +63,17 @@ func (r *simRelays) call(ctx context.Context, what string, do func()) error {
 	return nil
 }
 
+func (r *simRelays) hasGateway() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, k := range r.containers {
+		if k.Service == "" && k.Running {
+			return true
+		}
+	}
+	return false
+}
+
 // List implements network.Engine.
 func (r *simRelays) List(ctx context.Context) (all []network.Container, err error) {
 	err = r.call(ctx, "list", func() {

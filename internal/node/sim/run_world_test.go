@@ -141,7 +141,7 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	maps.Copy(w.actions, w.timeActions())
 	features := append(allFeatures(), feature{attach: attachSideProjects}, feature{attach: attachSleep}, feature{attach: attachMaintenance})
 	features = append(features, feature{attach: attachWork}, feature{attach: attachHooks})
-	features = append(features, feature{attach: attachLinks}, feature{attach: attachDeploys})
+	features = append(features, feature{attach: attachLinks}, feature{attach: attachFitness}, feature{attach: attachDeploys})
 	if sc.pooled {
 		features = append(features, feature{attach: attachCloud})
 	}

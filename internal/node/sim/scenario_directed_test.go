@@ -96,6 +96,7 @@ func directedScenarios() map[string]scenario {
 	maps.Copy(all, sickScenarios(on, web))
 	maps.Copy(all, restoreFaultScenarios())
 	maps.Copy(all, linkScenarios())
+	maps.Copy(all, fitnessScenarios())
 	maps.Copy(all, upScenarios())
 	maps.Copy(all, imageFileScenarios(on, web))
 	return all

@@ -125,7 +125,7 @@ func (b *Balancer) put(cfg lbconfig.Config) lbconfig.Outcome {
 	}
 	if slices.EqualFunc(next.Sites, b.served.Sites, sameServers) {
 		out.Generation = b.served.Generation
-		b.served.Sites = next.Sites
+		b.served.Sites, b.served.Unfit = next.Sites, next.Unfit
 		return out
 	}
 	now := time.Now()
