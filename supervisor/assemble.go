@@ -96,7 +96,7 @@ func (s *Daemon) assembleHost(p *probe.Prober, routes *balance.DirectRoutes) {
 	s.balance = balance.New(balance.Options{
 		Binary: o.Nginx.Binary, PIDFile: o.Nginx.PIDFile, ErrorLog: o.Nginx.ErrorLog,
 		AccessLog: o.Nginx.AccessLog, Conf: o.Nginx.Conf, Dir: o.Nginx.Dir,
-		Status: o.Nginx.Status, AlwaysReload: o.Nginx.AlwaysReload, Cluster: s.replica, Log: o.Log.With("part", "nginx"),
+		Status: o.Nginx.Status, AlwaysReload: o.Nginx.AlwaysReload, Cluster: s.routingState(), Log: o.Log.With("part", "nginx"),
 		Container: func(name string) nginx.Container { return nginxIn{s.engine.NginxContainer(name)} }, Routes: routes,
 		Complete: compose.WithExplicitBuffering,
 	})

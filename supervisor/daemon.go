@@ -176,11 +176,14 @@ func (s *Daemon) peers() node.Peers {
 	return peer.NewClient(s.wire.Client())
 }
 
+// routingState returns the state for nginx and its files. After a boot, the host's own state may be empty.
+func (s *Daemon) routingState() replica.Routing { return replica.Routing{Replica: s.replica} }
+
 // openEngine connects to Docker. Missing images are fetched from other hosts
 // first.
 func (s *Daemon) openEngine(ctx context.Context, cluster string) error {
 	log := s.options.Log.With("part", "engine")
-	fetch := &images.Fetcher{Host: s.options.Host, Cluster: s.replica, Peers: s.peers(), Pulls: &s.pulls, Log: log}
+	fetch := &images.Fetcher{Host: s.options.Host, Cluster: s.routingState(), Peers: s.peers(), Pulls: &s.pulls, Log: log}
 	subnets, err := docker.ParseSubnets(s.options.ProjectSubnets)
 	if err != nil {
 		return fmt.Errorf("project-subnets: %w", err)

@@ -38,7 +38,7 @@ func (s *Daemon) copierOptions() *files.CopierOptions {
 func (s *Daemon) newFileServer() *fileserver.Server {
 	o := s.options
 	server := &fileserver.Server{
-		Host: o.Host, Cluster: s.node.RoutingState(), Log: o.Log.With("part", "files"), VolumePath: s.volumePaths(),
+		Host: o.Host, Cluster: s.routingState(), Log: o.Log.With("part", "files"), VolumePath: s.volumePaths(),
 		Types: sync.OnceValue(func() map[string]string { return nginx.Types(o.Nginx.Conf, o.Nginx.Dir) }),
 	}
 	if s.wire != nil {

@@ -30,24 +30,13 @@ func (n *Node) assembleBorrower(p Parts) {
 	n.Loops.Add("borrowed routes", follow.AnyState, peer.Borrower{Cluster: n.Cluster, Peers: p.Peers, Members: members, Log: p.Logger.With("part", "cluster")}.Run)
 }
 
-// newest is a follow.Cluster whose state may be borrowed.
-type newest struct{ cluster *replica.Cluster }
-
-func (n newest) Current() (state.Cluster, <-chan struct{}) {
-	c, changed, _ := n.cluster.Newest()
-	return c, changed
-}
-
-// RoutingState returns the state that nginx's routes follow.
-func (n *Node) RoutingState() follow.Cluster { return newest{n.Cluster} }
-
 // assembleImageFiles creates the component that copies the files which nginx serves from images.
 func (n *Node) assembleImageFiles(p Parts) {
 	if p.ImageFiles == nil {
 		return
 	}
 	o := *p.ImageFiles
-	o.Host, o.Cluster, o.Now, o.Log = p.Self.Name, newest{n.Cluster}, n.Cluster.Now, p.Logger.With("part", "files")
+	o.Host, o.Cluster, o.Now, o.Log = p.Self.Name, replica.Routing{Replica: p.Replica}, n.Cluster.Now, p.Logger.With("part", "files")
 	n.imageFiles = files.NewCopier(o)
 	n.Loops.Add("files from images", follow.AnyState, func(ctx context.Context) error {
 		if err := n.Cluster.AwaitRoutable(ctx); err != nil {

@@ -21,6 +21,15 @@ func (r *Replica) Newest() (c state.Cluster, changed <-chan struct{}, borrowed b
 	return r.cluster, r.changed, false
 }
 
+// Routing is the state that nginx's routes and files follow, which may be borrowed.
+type Routing struct{ Replica *Replica }
+
+// Current returns the result of Replica.Newest.
+func (r Routing) Current() (state.Cluster, <-chan struct{}) {
+	c, changed, _ := r.Replica.Newest()
+	return c, changed
+}
+
 // HasBorrowed reports whether Borrow has succeeded since the daemon started. The newest state is then no
 // old snapshot.
 func (r *Replica) HasBorrowed() bool {

@@ -37,6 +37,9 @@ func TestBorrowedStateLastsOnlyWhileItIsNewest(t *testing.T) {
 		t.Helper()
 		c, _ := r.Current()
 		n, _, borrowed := r.Newest()
+		if routing, _ := (Routing{r}).Current(); routing.Index != newest {
+			t.Errorf("%s: routes follow index %d, want %d", when, routing.Index, newest)
+		}
 		if c.Index != own || n.Index != newest || borrowed != (own < newest) {
 			t.Errorf("%s: own index %d, newest %d, borrowed %t, want %d and %d", when, c.Index, n.Index, borrowed, own, newest)
 		}
