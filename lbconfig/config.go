@@ -60,6 +60,9 @@ type Config struct {
 	Reserved []string
 	// Unfit makes /health of the default server fail, so that a load balancer leaves this host.
 	Unfit bool
+	// BootMark is a directory that a boot removes. /health of the default server fails while it is missing,
+	// because the configuration may then be out of date. "" disables the check.
+	BootMark string
 	// Domains is the directory with the certificates of customers' domains; see Ingress.Domains.
 	// If it or Instances is "", nginx serves no such domain.
 	Domains string

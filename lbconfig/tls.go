@@ -179,7 +179,7 @@ func commonViewOf(c Config, l listeners) commonView {
 		listeners: l, Generation: c.Generation, Status: c.Status,
 		Instances: c.Instances, KeepIdle: c.KeepIdle, Challenge: c.Challenge, Fallback: c.Fallback,
 		Supplement: c.Supplement, Wake: c.Wake, Reserved: reservedNames(c), Domains: c.Domains, Unfit: c.Unfit,
-		Types: c.Supplement.missingTypes(),
+		BootMark: c.BootMark, Types: c.Supplement.missingTypes(),
 	}
 }
 

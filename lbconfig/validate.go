@@ -90,6 +90,9 @@ func (c Config) Validate() error {
 	if c.FileServer != "" && !isPath(c.FileServer) {
 		p.add("file_server", notPath, c.FileServer)
 	}
+	if c.BootMark != "" && !isPath(c.BootMark) {
+		p.add("boot_mark", notPath, c.BootMark)
+	}
 	c.Supplement.validate(&p)
 	c.validateTLS(&p)
 	c.validateWake(&p)

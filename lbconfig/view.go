@@ -63,6 +63,7 @@ type commonView struct {
 	// Reserved holds the wildcards that the default servers have.
 	Reserved []string
 	Unfit    bool
+	BootMark string
 }
 
 // reservedNames returns the sorted wildcards of Config.Reserved that no site has.

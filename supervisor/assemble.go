@@ -98,7 +98,7 @@ func (s *Daemon) assembleHost(p *probe.Prober, routes *balance.DirectRoutes) {
 		AccessLog: o.Nginx.AccessLog, Conf: o.Nginx.Conf, Dir: o.Nginx.Dir,
 		Status: o.Nginx.Status, AlwaysReload: o.Nginx.AlwaysReload, Cluster: s.routingState(), Log: o.Log.With("part", "nginx"),
 		Container: func(name string) nginx.Container { return nginxIn{s.engine.NginxContainer(name)} }, Routes: routes,
-		Complete: compose.WithExplicitBuffering,
+		Complete: compose.WithExplicitBuffering, BootMark: s.bootMark(),
 	})
 	s.history = history.NewRecorder(history.RecorderOptions{
 		Dir: filepath.Join(o.StateDir, "history"), Host: o.Host, Cluster: s.replica,
@@ -110,6 +110,15 @@ func (s *Daemon) assembleHost(p *probe.Prober, routes *balance.DirectRoutes) {
 		Host: o.Host, Cluster: s.replica, Engine: s.engine, History: s.history, Machine: s.health.MachineUse,
 		Log: o.Log.With("part", "disks"),
 	}
+}
+
+// bootMark returns lbconfig.Config.BootMark. Only the systemd service has one, because other daemons may share a host
+// and do not start at a boot. systemd removes RunDir when the daemon stops, so the mark is not in there.
+func (s *Daemon) bootMark() string {
+	if s.options.Getenv("NOTIFY_SOCKET") == "" {
+		return ""
+	}
+	return "/run/supervisord-routed"
 }
 
 // nodeParts returns the parts that a node has even if no host can join its cluster.
@@ -145,6 +154,7 @@ func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *bal
 		Journal:    s.history.Decisions,
 		Record:     s.history.Take,
 		Routes:     responses.Routes.Take,
+		Admit:      s.balance.Admit,
 		Activity:   s.balance.Activity,
 		Conditions: s.balance.Conditions,
 		UIURL:      s.listeners.URL(),

@@ -245,7 +245,7 @@ func (n *Node) newSync(p Parts) *specsync.Sync {
 func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	o := agent.Options{
 		Host: p.Self.Name, Address: p.Self.Address, Listen: p.Listen, Status: p.Status,
-		Balance: p.Balance, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
+		Balance: p.Balance, Admit: p.Admit, Prober: p.Prober, Connections: p.Connections, HasFiles: p.HasFiles, RunHook: p.RunHook,
 		Replica: n.Cluster, Report: n.Cluster, Connected: n.Cluster.Connected, Now: n.Cluster.Now,
 		Work: p.Work, Redirect: p.Redirect, Borrower: n.Cluster, Detours: n.avoidance, LacksWAL: p.LacksWAL, HostGrace: p.Grace, Log: log,
 	}

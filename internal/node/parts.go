@@ -139,6 +139,8 @@ type Parts struct {
 	Sampler Sampler
 	// Work is as in agent.Options. It may be nil.
 	Work agent.WorkReader
+	// Admit is as in agent.Options.
+	Admit func() error
 	// Redirect is as in agent.Options.
 	Redirect func(context.Context, state.Service, agent.Container) string
 	// Visit is nil if no front page is requested.

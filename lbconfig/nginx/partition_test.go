@@ -3,10 +3,12 @@ package nginx_test
 import (
 	"context"
 	"net/http"
+	"os"
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/lbconfig"
+	"github.com/supervisord/supervisord/lbconfig/nginx"
 )
 
 func TestUnfitHostFailsOnlyItsHealthCheck(t *testing.T) {
@@ -23,6 +25,36 @@ func TestUnfitHostFailsOnlyItsHealthCheck(t *testing.T) {
 				t.Errorf("the check gets %d, want %d, and the site responds with %q", check.StatusCode, want, page.body)
 			}
 		}
+	})
+}
+
+func TestHealthFailsFromABootUntilTheHostIsAdmitted(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		shop, mark := site("shop", backend(t, "shop")), p.path("routed")
+		expect := func(when string, want int, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("%s: %v", when, err)
+			}
+			if check, page := p.do("GET /health"), p.do("GET /", "Host: shop.test"); check.StatusCode != want || page.body != "shop" {
+				t.Errorf("%s: the check gets %d, want %d, and the site responds with %q", when, check.StatusCode, want, page.body)
+			}
+		}
+		apply := func(mark string, sites ...lbconfig.Site) error {
+			c := p.config(sites...)
+			c.BootMark = mark
+			_, err := p.applier().Apply(t.Context(), c)
+			return err
+		}
+		expect("without a mark", http.StatusOK, apply("", shop))
+		expect("after an upgrade", http.StatusOK, apply(mark, shop))
+		expect("after a boot", http.StatusServiceUnavailable, os.Remove(mark))
+		expect("with new routes", http.StatusServiceUnavailable, apply(mark, shop, site("blog", backend(t, "blog"))))
+		expect("once admitted", http.StatusOK, nginx.Admit(mark))
+		p.stop()
+		p.start()
+		expect("after a restart of nginx and the daemon", http.StatusOK, apply(mark, shop))
 	})
 }
 

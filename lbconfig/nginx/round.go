@@ -50,6 +50,7 @@ func (a *Applier) begin(ctx context.Context, cfg lbconfig.Config) (*round, error
 		return nil, err
 	}
 	r.live = live
+	r.introduceBootMark()
 	if n, err := a.generation(ctx); err == nil {
 		r.serving = n
 	} else {

@@ -110,6 +110,8 @@ type Options struct {
 	// Dial checks that an instance on another host is reachable by connecting
 	// and disconnecting. If it is nil, TCP is used.
 	Dial func(ctx context.Context, address string) error
+	// Admit lets nginx's /health pass until the next boot. It must be safe to repeat, and may be nil.
+	Admit func() error
 	// Detours routes around failing instances if nginx cannot. It may be nil.
 	Detours Detours
 	// ImageFiles supplies the files that nginx serves from images. It may be nil if no site has any.

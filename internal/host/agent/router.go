@@ -33,6 +33,8 @@ type router struct {
 	leavers leavers
 	// borrowed is set while the state is another member's. No report can be committed then.
 	borrowed bool
+	// admitted is set once this daemon has let /health pass.
+	admitted bool
 }
 
 // Detours changes the routes that follow from the state.
@@ -103,8 +105,14 @@ func (r *router) failed(ctx context.Context, c state.Cluster, why error) error {
 	if r.failing.IsZero() {
 		r.failing = time.Now()
 	}
+	if time.Since(r.failing) < failureTolerated {
+		return why
+	}
+	if !upToDateElsewhere(c, r.Host) {
+		r.admit(ctx)
+	}
 	h, ok := c.Hosts.Get(r.Host)
-	if !ok || h.NginxError != "" || time.Since(r.failing) < failureTolerated {
+	if !ok || h.NginxError != "" {
 		return why
 	}
 	const longest = 1000
@@ -160,6 +168,9 @@ func (r *router) follow(ctx context.Context, c state.Cluster, force bool) (wait 
 		r.applied = cfg
 		r.known = true
 		r.rejected = redact.Rejections(c, out.Rejected)
+	}
+	if (force || !r.admitted) && (hasImageFiles(c, files) || !upToDateElsewhere(c, r.Host)) {
+		r.admit(ctx)
 	}
 	if err = r.confirm(ctx, c, files); errors.Is(err, errPartitioned) {
 		return r.leavers.wait(min(wait, retryAfter)), nil

@@ -31,6 +31,8 @@ type Options struct {
 	Conf, Dir string
 	// Status is the loopback address of the local status server.
 	Status string
+	// BootMark is as in lbconfig.Config. It does not apply to an nginx in a container, which cannot see it.
+	BootMark string
 	// AlwaysReload reloads nginx on every instance change, even if its Lua
 	// module makes that unnecessary.
 	AlwaysReload bool
@@ -72,7 +74,18 @@ func (b *Nginx) Apply(ctx context.Context, cfg lbconfig.Config) (lbconfig.Outcom
 	if b.Routes != nil {
 		cfg.Direct = b.Routes.All(ctx, c)
 	}
+	if c.Spec.Nginx.Container == "" {
+		cfg.BootMark = b.BootMark
+	}
 	return b.currentApplier().Apply(ctx, cfg)
+}
+
+// Admit implements agent.Options.Admit.
+func (b *Nginx) Admit() error {
+	if b.BootMark == "" {
+		return nil
+	}
+	return nginx.Admit(b.BootMark)
 }
 
 // OutdatedWorkers counts the old workers that may still send a request to the container
