@@ -26,7 +26,7 @@ import (
 type Engine interface {
 	// List returns this daemon's load balancers, running or not.
 	List(ctx context.Context) ([]Container, error)
-	// Start creates and starts a load balancer, replacing any with the same definition.
+	// Start starts a load balancer. It restarts or replaces any with the same definition.
 	Start(ctx context.Context, b Balancer) error
 	// Remove removes a load balancer with its connector. It succeeds if there is none.
 	Remove(ctx context.Context, b Balancer) error

@@ -80,6 +80,7 @@ type host struct {
 	noRedirects bool
 	noRules     bool
 	started     int
+	removed     int
 	running     map[string]*fakeBalancer
 	redirected  map[string][]vip.Redirect
 }
@@ -155,6 +156,7 @@ func (h *host) Remove(_ context.Context, b Balancer) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.running, b.Service)
+	h.removed++
 	return nil
 }
 
@@ -270,6 +272,30 @@ func TestRestartedDaemonChangesNothingUntilItKnowsTheContainers(t *testing.T) {
 	h.expect("before Docker has responded", want)
 	h.containers, h.unlisted = containers, false
 	h.expect("afterward", want)
+}
+
+func TestDeadLoadBalancerComesBackWhileItHasClients(t *testing.T) {
+	h := newHost(t)
+	h.put("proxy", 2, state.Assigned, false)
+	const want = "proxy tcp[2] other[2]; web tcp[] other[]"
+	if err := h.reconcile(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.put("proxy", 2, state.Ready, true)
+	h.expect("on a host with only a client", want)
+	h.running["web"].Running = false
+	h.expect("after it was killed", want)
+	delete(h.running, "web")
+	h.expect("after it was removed", want)
+	h.restart(h.File)
+	h.running["web"].Running = false
+	h.expect("after it was killed while the daemon was down", want)
+	if h.removed > 0 {
+		t.Errorf("%d containers were removed, which delays the start", h.removed)
+	}
+	h.remove("proxy-2")
+	h.running["web"].Running = false
+	h.expect("without clients", "")
 }
 
 func TestLastingFailureIsReported(t *testing.T) {

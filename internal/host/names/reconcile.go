@@ -156,17 +156,23 @@ func (n *Names) reconcile(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	if !n.listed || slices.ContainsFunc(n.snapshots(""), func(s snapshot) bool { return !s.failing.IsZero() }) {
-		if err := n.list(ctx); err != nil {
+	known := n.snapshots("")
+	var stopped []Balancer
+	if !n.listed || slices.ContainsFunc(known, func(s snapshot) bool { return !s.failing.IsZero() }) {
+		if stopped, err = n.list(ctx); err != nil {
 			return err
 		}
 	}
 	if n.catalog == nil || n.catalog.generation != v.Generation() {
 		n.catalog = n.catalogOf(v.Cluster)
 	}
+	// A load balancer that has just died counts, because its clients still use its address.
 	exists := map[string]bool{}
-	for _, s := range n.snapshots("") {
+	for _, s := range slices.Concat(known, n.snapshots("")) {
 		exists[s.Service] = true
+	}
+	for _, b := range stopped {
+		exists[b.Service] = true
 	}
 	wanted := v.wanted(n.catalog, exists)
 	missing := n.mark(wanted)
@@ -177,25 +183,39 @@ func (n *Names) reconcile(ctx context.Context) error {
 			errs = append(errs, n.retire(ctx, v, s))
 		}
 	}
-	return errors.Join(append(errs, n.startAll(ctx, v, missing), n.connectAll(ctx, wanted))...)
+	return errors.Join(append(errs, n.startAll(ctx, v, missing), n.connectAll(ctx, wanted), n.removeStopped(ctx, stopped))...)
 }
 
-// list finds the load balancers in Docker and removes the broken ones.
-func (n *Names) list(ctx context.Context) error {
+// removeStopped removes the stopped load balancers that have not started again.
+func (n *Names) removeStopped(ctx context.Context, stopped []Balancer) (err error) {
+	for _, b := range stopped {
+		if !n.exists(b) {
+			err = errors.Join(err, n.Engine.Remove(ctx, b))
+		}
+	}
+	n.listed = n.listed && err == nil
+	return err
+}
+
+// list finds the load balancers in Docker, removes those that hang, and returns the stopped ones.
+func (n *Names) list(ctx context.Context) (stopped []Balancer, err error) {
 	there, err := n.Engine.List(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	n.mu.Lock()
 	found := map[string]*balancer{}
 	var broken []Balancer
 	for _, k := range there {
 		b := cmp.Or(n.balancers[k.Definition], &balancer{Balancer: k.Balancer, status: status{wanted: true}})
-		if !k.Running || (!b.failing.IsZero() && time.Since(b.failing) > responseTimeout) {
+		switch {
+		case !k.Running:
+			stopped = append(stopped, k.Balancer)
+		case !b.failing.IsZero() && time.Since(b.failing) > responseTimeout:
 			broken = append(broken, k.Balancer)
-			continue
+		default:
+			found[k.Definition] = b
 		}
-		found[k.Definition] = b
 	}
 	n.balancers = found
 	n.mu.Unlock()
@@ -206,7 +226,7 @@ func (n *Names) list(ctx context.Context) error {
 	}
 	err = errors.Join(errs...)
 	n.listed = err == nil
-	return err
+	return stopped, err
 }
 
 // mark records which load balancers are wanted, and returns the missing ones.

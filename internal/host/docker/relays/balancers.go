@@ -80,6 +80,39 @@ func (e balancers) Start(ctx context.Context, b names.Balancer) error {
 	if err != nil {
 		return err
 	}
+	restarted, restartErr := e.restart(ctx, b, image)
+	if restarted {
+		return nil
+	}
+	if err := e.replace(ctx, b, image); err != nil {
+		return errors.Join(err, restartErr)
+	}
+	return nil
+}
+
+// restart starts the stopped container of a load balancer if it is up to date, and reports whether it has started.
+// Clients fail meanwhile, and a busy Docker needs seconds for each step of a replacement.
+func (e balancers) restart(ctx context.Context, b names.Balancer, image string) (restarted bool, err error) {
+	err = e.relays.withClient(ctx, func(ctx context.Context, api *client.Client) error {
+		list, err := e.find(ctx, api, filters.Arg("label", labelDefinition+"="+b.Definition))
+		at := slices.IndexFunc(list, func(c container.Summary) bool {
+			isCurrent := c.ImageID == image && len(networksOf(c)) == len(b.Networks)
+			return c.Labels[labelConnector] == "" && c.State == container.StateExited && isCurrent
+		})
+		if at < 0 {
+			return err
+		}
+		if err := api.ContainerStart(ctx, list[at].ID, container.StartOptions{}); err != nil {
+			return fmt.Errorf("restart %s: %w", balancerName(b), err)
+		}
+		restarted = true
+		return nil
+	})
+	return restarted, err
+}
+
+// replace starts a load balancer in a new container.
+func (e balancers) replace(ctx context.Context, b names.Balancer, image string) error {
 	if err := e.Remove(ctx, b); err != nil {
 		return err
 	}
