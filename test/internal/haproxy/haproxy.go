@@ -1,4 +1,5 @@
-// Package haproxy runs an HAProxy that follows a service's ready instances, for comparisons with nginx.
+// Package haproxy runs an HAProxy that follows a service's ready instances, for comparisons with nginx, or that
+// balances a cluster's hosts.
 package haproxy
 
 import (
@@ -40,6 +41,36 @@ listen app
     server-template s 32 127.0.0.1:1 disabled check inter 30s observe layer7 error-limit 5 on-error mark-down %s
 `
 
+// external checks /health with HAProxy's defaults: every 2 s, with three failures to leave and two passes to return.
+const external = `listen hosts
+    mode http
+    bind %s
+    balance roundrobin
+    option httpchk GET /health
+    option redispatch 1
+    timeout connect 1s
+    timeout client 60s
+    timeout server 60s
+`
+
+// InFrontOf runs an external load balancer for the given addresses until the test ends, and returns its address.
+func InFrontOf(t testing.TB, hosts ...string) (address string) {
+	t.Helper()
+	address = testenv.FreeAddress(t)
+	config := fmt.Sprintf(external, address)
+	for n, host := range hosts {
+		config += fmt.Sprintf("    server h%d %s check\n", n+1, host)
+	}
+	run(t, config, Options{}, func(ctx context.Context) error {
+		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+	return address
+}
+
 // Options configures a Proxy.
 type Options struct {
 	// Address is where it listens, and Servers ends the line of its servers.
@@ -60,9 +91,17 @@ type Proxy struct {
 // Start runs a Proxy without servers until the test ends.
 func Start(t testing.TB, o Options) *Proxy {
 	t.Helper()
+	p := &Proxy{socket: filepath.Join(t.TempDir(), "sock"), slots: map[string]int{}}
+	responds := func(ctx context.Context) error { return p.tell(ctx, "set server app/s1 state maint") }
+	run(t, fmt.Sprintf(tuned, p.socket, o.Address, o.Servers), o, responds)
+	return p
+}
+
+// run runs HAProxy until the test ends, and waits until it responds.
+func run(t testing.TB, config string, o Options, responds func(context.Context) error) {
+	t.Helper()
 	dir := t.TempDir()
-	p := &Proxy{socket: filepath.Join(dir, "sock"), slots: map[string]int{}}
-	testenv.WriteFiles(t, dir, map[string]string{"cfg": fmt.Sprintf(tuned, p.socket, o.Address, o.Servers)})
+	testenv.WriteFiles(t, dir, map[string]string{"cfg": config})
 	argv := append(o.Enter, testenv.Tool(t, "haproxy"), "-f", filepath.Join(dir, "cfg"))
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	cmd.Stderr = o.Log
@@ -71,11 +110,9 @@ func Start(t testing.TB, o Options) *Proxy {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // reports the kill
-	responds := func(ctx context.Context) error { return p.tell(ctx, "set server app/s1 state maint") }
 	if err := wait.Poll(t.Context(), "wait for HAProxy", responds, wait.Within(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	return p
 }
 
 // Follow puts a service's ready instances into service at their addresses, and takes the others out.
