@@ -265,7 +265,6 @@ func (a *Agent) awaitReady(ctx context.Context, s state.Service, i state.Instanc
 			if !i.Returning() && !i.IsAdopted() {
 				reason += "; if it needs longer, raise x-deploy.ready_within"
 			}
-			cluster, _ = a.Replica.Current()
 			cmd = state.Fail{ID: i.ID, Phase: state.Starting, Reason: reason, Return: i.IsAdopted()}
 		}
 		if cmd != nil {
