@@ -4,7 +4,7 @@
 #
 #   docker build -t supervisord .
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 # This layer is cached until go.mod or go.sum changes.
 COPY go.mod go.sum ./

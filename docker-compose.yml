@@ -41,7 +41,7 @@ services:
       - ./nginx.conf:/etc/nginx/nginx.conf:ro
 
   test:
-    image: golang:1.26
+    image: golang:1.27
     profiles: [test]
     working_dir: /src
     command: ["make", "unit"]

@@ -3,7 +3,7 @@
 #
 #   docker build -t acme/backend:1.4 .
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 # The example has no dependencies and no go.mod. If your service does,
 # copy go.mod and go.sum first and run "go mod download", so that the layer is
