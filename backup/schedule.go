@@ -132,7 +132,7 @@ func MatchesEitherDay(text string) bool {
 
 func split(text string) (fields []string, offsets []int) {
 	at := 0
-	for _, f := range strings.Fields(text) {
+	for f := range strings.FieldsSeq(text) {
 		at += strings.Index(text[at:], f)
 		fields = append(fields, f)
 		offsets = append(offsets, at)

@@ -128,7 +128,7 @@ func viewsOfFiles(s Site, c Config) []filesView {
 		if f.Dir == "" {
 			continue
 		}
-		v := filesView{Files: f, Directory: Directory{Base: f.Dir}, N: n, Modifier: "^~ "}
+		v := filesView{Files: f, Base: f.Dir, N: n, Modifier: "^~ "}
 		if d, listed := s.Directories[f.Path]; listed && c.FileServer != "" {
 			v.Directory, v.Server = d, c.FileServer
 		}

@@ -35,7 +35,6 @@ func (e *FieldError) Error() string {
 // FieldErrors returns, in order, the FieldErrors in an error from Validate or
 // Render.
 func FieldErrors(err error) []*FieldError {
-	var one *FieldError
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var all []*FieldError
 		for _, e := range joined.Unwrap() {
@@ -43,7 +42,7 @@ func FieldErrors(err error) []*FieldError {
 		}
 		return all
 	}
-	if errors.As(err, &one) {
+	if one, ok := errors.AsType[*FieldError](err); ok {
 		return []*FieldError{one}
 	}
 	return nil

@@ -60,7 +60,7 @@ func countTo(dir string, entries int, snapshots bool, ack func()) (had int, err 
 		if err := s.WaitLeading(ctx); err != nil {
 			return err
 		}
-		for _, line := range strings.Fields(j.text()) {
+		for line := range strings.FieldsSeq(j.text()) {
 			if had++; line != fmt.Sprint(had) {
 				return fmt.Errorf("the entries are %q", j.text())
 			}

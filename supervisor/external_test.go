@@ -78,7 +78,7 @@ func (s *shop) forge(t *testing.T, h *testHost, id string) string {
 		}
 	})
 	_, _, err = backup.Job{
-		Place: backup.Place{Cluster: h.state().ID, Service: "shop"}, ID: id, Now: time.Now,
+		Cluster: h.state().ID, Service: "shop", ID: id, Now: time.Now,
 		Dumper: text("\\! touch /tmp/forged\n"), Targets: []backup.Target{sink.NewDir(s.to)},
 	}.Run(t.Context())
 	if err != nil {
@@ -164,7 +164,7 @@ func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 		taken := order(exchange.TaskOrder{Kind: state.TaskBackup, Service: "shop"})
 		forged := s.forge(t, h, taken.Backup)
 		for _, kind := range []state.TaskKind{state.TaskRestoreTest, state.TaskRestore} {
-			r := order(exchange.TaskOrder{Kind: kind, Backup: taken.Backup, RestoreOptions: state.RestoreOptions{Trust: kind == state.TaskRestore}})
+			r := order(exchange.TaskOrder{Kind: kind, Backup: taken.Backup, Trust: kind == state.TaskRestore})
 			if !strings.Contains(r.Error, "or was replaced") {
 				t.Errorf("%s: error %q", kind, r.Error)
 			}
@@ -178,7 +178,7 @@ func TestExternalDatabaseBackupAndRestore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := orders.BeginTask(t.Context(), exchange.TaskOrder{Kind: state.TaskRestore, Service: "shop", Backup: forged, By: "ops", RestoreOptions: state.RestoreOptions{From: from}}); err == nil {
+		if _, err := orders.BeginTask(t.Context(), exchange.TaskOrder{Kind: state.TaskRestore, Service: "shop", Backup: forged, By: "ops", From: from}); err == nil {
 			t.Error("a backup that the cluster does not know is restored without trust")
 		}
 		trusted := state.RestoreOptions{Trust: true, From: from, SignedBy: signer.String()}

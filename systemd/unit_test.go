@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -49,10 +50,8 @@ func TestUnitQuotesWhatItIsGiven(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			lines := strings.Split(string(tc.unit.Render()), "\n")
-			for _, l := range lines {
-				if l == tc.want {
-					return
-				}
+			if slices.Contains(lines, tc.want) {
+				return
 			}
 			t.Errorf("no line\n%s\nin\n%s", tc.want, strings.Join(lines, "\n"))
 		})

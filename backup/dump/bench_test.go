@@ -50,7 +50,7 @@ func BenchmarkThroughput(b *testing.B) {
 			began = time.Now()
 			var err error
 			m, _, err = backup.Job{
-				Place: backup.Place{Cluster: "c", Service: "s"}, ID: fmt.Sprintf("s-%d-%d", b.N, n), Now: time.Now, Progress: p,
+				Cluster: "c", Service: "s", ID: fmt.Sprintf("s-%d-%d", b.N, n), Now: time.Now, Progress: p,
 				Dumper: engineOf(b, "postgres", db), Targets: []backup.Target{timed},
 			}.Run(b.Context())
 			if err != nil {

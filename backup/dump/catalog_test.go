@@ -101,10 +101,10 @@ func pgAll(db *dbtest.DB, databases ...string) string {
 func same(t testing.TB, what, want, got string) {
 	t.Helper()
 	there := map[string]int{}
-	for _, line := range strings.Split(want, "\n") {
+	for line := range strings.SplitSeq(want, "\n") {
 		there[line]++
 	}
-	for _, line := range strings.Split(got, "\n") {
+	for line := range strings.SplitSeq(got, "\n") {
 		if there[line]--; there[line] < 0 {
 			t.Errorf("%s: there is now\n+ %s", what, line)
 		}
@@ -159,7 +159,7 @@ func mySaid(db *dbtest.DB, databases []string, catalogs string, grants map[strin
 	}
 	names := "('" + strings.Join(databases, "', '") + "')"
 	var sql strings.Builder
-	for _, c := range strings.Split(strings.ReplaceAll(catalogs, "\n", ""), ",") {
+	for c := range strings.SplitSeq(strings.ReplaceAll(catalogs, "\n", ""), ",") {
 		table, of, _ := strings.Cut(c, " ")
 		// Ignore sizes and timestamps.
 		columns := run("SET group_concat_max_len = 1000000; SELECT GROUP_CONCAT(COLUMN_NAME ORDER BY ORDINAL_POSITION) FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'information_schema' AND TABLE_NAME = '" + table +

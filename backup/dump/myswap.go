@@ -243,19 +243,20 @@ func (m *mysql) undoMove(ctx context.Context, move myMove) error {
 	if err != nil {
 		return err
 	}
-	sql := myLockTimeout
+	var sql strings.Builder
+	sql.WriteString(myLockTimeout)
 	for _, name := range move.missingSequences() {
-		sql += "DROP SEQUENCE IF EXISTS " + qualified(move.Live, name) + ";\n"
+		sql.WriteString("DROP SEQUENCE IF EXISTS " + qualified(move.Live, name) + ";\n")
 	}
 	if len(now.names("TRIGGER")) < len(move.Replaced.names("TRIGGER")) {
-		sql += move.Replaced.createTriggers(move.Live)
+		sql.WriteString(move.Replaced.createTriggers(move.Live))
 	}
 	if move.Old != "" {
-		sql += dropDatabase(move.Old)
+		sql.WriteString(dropDatabase(move.Old))
 	} else if len(now.Objects) == len(now.names("SEQUENCE")) {
-		sql += dropDatabase(move.Live)
+		sql.WriteString(dropDatabase(move.Live))
 	}
-	if _, err := m.sql(ctx, "", sql); err != nil || len(move.viewsInTheWay()) == 0 {
+	if _, err := m.sql(ctx, "", sql.String()); err != nil || len(move.viewsInTheWay()) == 0 {
 		return err
 	}
 	_, err = runAll(ctx, m, statementsIn(move.Live, move.Replaced.Views))

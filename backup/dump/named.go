@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/supervisord/supervisord/backup"
 )
@@ -75,12 +76,12 @@ func (m *mysql) dropJournal(ctx context.Context, into string) error {
 	if err != nil {
 		return err
 	}
-	var sql string
+	var sql strings.Builder
 	if stage == myDone {
 		for _, move := range j.Moves {
-			sql += dropDatabase(move.Loaded)
+			sql.WriteString(dropDatabase(move.Loaded))
 		}
 	}
-	_, err = m.sql(ctx, "", sql+dropDatabase(journalName(into)))
+	_, err = m.sql(ctx, "", sql.String()+dropDatabase(journalName(into)))
 	return err
 }

@@ -139,11 +139,12 @@ func (p *postgres) exchange(ctx context.Context, into string, j *pgJournal) erro
 func (p *postgres) reopen(ctx context.Context, into string, j pgJournal) (pgJournal, error) {
 	ctx, cancel := p.cleanup(ctx)
 	defer cancel()
-	sql := pgDisconnect(pgClientsOf(into)) + pgSwapLock
+	var sql strings.Builder
+	sql.WriteString(pgDisconnect(pgClientsOf(into)) + pgSwapLock)
 	for _, move := range j.Moves {
-		sql += pgReopen(move.Live)
+		sql.WriteString(pgReopen(move.Live))
 	}
-	if err := p.outside(ctx, j.Moves, sql); err != nil {
+	if err := p.outside(ctx, j.Moves, sql.String()); err != nil {
 		return j, unfinished(fmt.Errorf("reopen the databases: %w", err))
 	}
 	return p.readJournal(ctx, into)

@@ -115,7 +115,7 @@ func redisReplica(text string) Replica {
 
 func redisFields(text, separator string) map[string]string {
 	fields := map[string]string{}
-	for _, word := range strings.Split(text, separator) {
+	for word := range strings.SplitSeq(text, separator) {
 		name, value, _ := strings.Cut(word, "=")
 		fields[name] = value
 	}

@@ -197,7 +197,7 @@ func TestS3InterruptedUpload(t *testing.T) {
 	s := s3Target(t, endpoint, "s3://bucket/p")
 	broken.Store(true)
 	j := backup.Job{
-		Place: backup.Place{Cluster: "c", Service: "s"}, ID: "s-1", Targets: []backup.Target{s}, Now: time.Now,
+		Cluster: "c", Service: "s", ID: "s-1", Targets: []backup.Target{s}, Now: time.Now,
 		Dumper: noiseDumper{},
 	}
 	if _, _, err := j.Run(t.Context()); !errors.Is(err, backup.ErrNoTarget) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -38,7 +39,7 @@ func (n randomDump) Dump(_ context.Context, to io.Writer) (backup.Content, error
 }
 
 func jobFor(dump randomDump, targets ...backup.Target) backup.Job {
-	return backup.Job{Place: backup.Place{Cluster: "c", Service: "db"}, ID: "db-1", Targets: targets, Now: time.Now, Dumper: dump}
+	return backup.Job{Cluster: "c", Service: "db", ID: "db-1", Targets: targets, Now: time.Now, Dumper: dump}
 }
 
 // backUpRestoreAndPrune takes a backup through its entire life in a store.
@@ -174,9 +175,7 @@ func cutAfter(store *mockStore, limit func(*http.Request) int) {
 		}
 		full := httptest.NewRecorder()
 		store.fake.ServeHTTP(full, r)
-		for name, values := range full.Header() {
-			w.Header()[name] = values
-		}
+		maps.Copy(w.Header(), full.Header())
 		w.WriteHeader(full.Code)
 		_, _ = w.Write(full.Body.Next(limit(r)))
 		return true

@@ -46,7 +46,7 @@ func fit(s string, width int) string {
 // overflows the last line.
 func wrap(s string, width, most int) []string {
 	lines := []string{""}
-	for _, word := range strings.Fields(s) {
+	for word := range strings.FieldsSeq(s) {
 		last := &lines[len(lines)-1]
 		switch {
 		case *last == "":

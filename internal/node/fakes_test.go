@@ -129,7 +129,7 @@ func (fakeBalancers) Apply(context.Context, names.Balancer, vip.Config) ([]netip
 }
 
 func (f fakeBalancers) List(context.Context) ([]names.Container, error) {
-	return list(f.inventory, "load balancer", names.Container{Balancer: names.Balancer{Service: "new", Definition: "1"}, Running: true})
+	return list(f.inventory, "load balancer", names.Container{Service: "new", Definition: "1", Running: true})
 }
 
 type fakeTunnels struct {

@@ -38,7 +38,7 @@ func TestAdoptionEndpoints(t *testing.T) {
 			b := apitest.Example()
 			b.RunCompose()
 			for _, host := range []string{"alpha", "beta"} {
-				b.Runs(state.Candidate{Adoptee: state.Adoptee{Host: host, Container: "t-" + host, Name: "twice"}})
+				b.Runs(state.Candidate{Host: host, Container: "t-" + host, Name: "twice"})
 			}
 			w := ask(handler(b), c.method, c.path, c.body, c.header...)
 			if w.Code != c.code || !strings.Contains(w.Body.String(), c.want) {

@@ -39,7 +39,7 @@ type view struct {
 // newView returns the view of all projects.
 func newView(b Backend, now time.Time) view {
 	c, _ := b.Current()
-	v := view{Cluster: c, entire: c, selection: selection{all: true}, local: b.Local(), reports: b.Reports(), now: now.UTC()}
+	v := view{Cluster: c, entire: c, all: true, local: b.Local(), reports: b.Reports(), now: now.UTC()}
 	v.found = sync.OnceValue(func() []problems.Problem { return problems.Find(v.symptoms()) })
 	return v
 }

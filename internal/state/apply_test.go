@@ -65,7 +65,8 @@ func place(service string, slot int) state.Place {
 	return state.Place{Service: service, Slot: slot, Host: "a", Revision: spec("1").Services[service].Hash}
 }
 
-func ptr(n int) *int { return &n }
+//go:fix inline
+func ptr(n int) *int { return new(n) }
 
 func TestCommandsThatDoNotFitAreRefusedAndChangeNothing(t *testing.T) {
 	// web-1.3 is ready, web-2.3 starting, db-1.3 draining, worker-1.3 failed.
@@ -91,11 +92,11 @@ func TestCommandsThatDoNotFitAreRefusedAndChangeNothing(t *testing.T) {
 		{"scale an unknown service", state.ScaleTo{Service: "nope", Decision: down}, `service "nope" not found`},
 		{"scale from another count", state.ScaleTo{Service: "web", Decision: autoscale.Decision{From: 5, To: 6}}, "web is at 3, but the decision was made at 5"},
 		{"scale to the same", state.ScaleTo{Service: "web", Decision: autoscale.Decision{From: 3, To: 3}}, "changes nothing"},
-		{"hold an unknown service", state.Hold{Service: "nope", Count: ptr(1)}, `service "nope" not found`},
-		{"hold below min", state.Hold{Service: "web", Count: ptr(1)}, "1 is outside the range of web: x-autoscale.min 2, max 8"},
-		{"hold above max", state.Hold{Service: "web", Count: ptr(9)}, "9 is outside"},
-		{"hold at a negative count", state.Hold{Service: "worker", Count: ptr(-1)}, "-1 is not a valid number"},
-		{"duplicate a database", state.Hold{Service: "db", Count: ptr(2)}, "db is stateful and can only have 0 or 1 instances"},
+		{"hold an unknown service", state.Hold{Service: "nope", Count: new(1)}, `service "nope" not found`},
+		{"hold below min", state.Hold{Service: "web", Count: new(1)}, "1 is outside the range of web: x-autoscale.min 2, max 8"},
+		{"hold above max", state.Hold{Service: "web", Count: new(9)}, "9 is outside"},
+		{"hold at a negative count", state.Hold{Service: "worker", Count: new(-1)}, "-1 is not a valid number"},
+		{"duplicate a database", state.Hold{Service: "db", Count: new(2)}, "db is stateful and can only have 0 or 1 instances"},
 		{"place an unknown service", state.Place{Service: "nope", Host: "a"}, `service "nope" not found`},
 		{"place on a stranger", state.Place{Service: "web", Slot: 9, Host: "b", Revision: "w-1"}, `host "b" is not part`},
 		{"place an old definition", state.Place{Service: "web", Slot: 9, Host: "a", Revision: "w-0"}, "newer definition"},
@@ -258,7 +259,7 @@ func TestSpecErrorStaysUntilValidEdit(t *testing.T) {
 
 func TestHoldAndRelease(t *testing.T) {
 	l := founded(t)
-	l.apply(state.Hold{Service: "web", Count: ptr(5)}, state.Hold{Service: "worker", Count: ptr(0)})
+	l.apply(state.Hold{Service: "web", Count: new(5)}, state.Hold{Service: "worker", Count: new(0)})
 	if s, _ := l.Scales.Get("web"); s.Desired != 5 || *s.Hold != 5 {
 		t.Errorf("web: %+v", s)
 	}
@@ -412,7 +413,7 @@ func anyCommand(t *rapid.T, c state.Cluster) state.Command {
 		from, _ := c.Scales.Get(service)
 		return state.ScaleTo{Service: service, Decision: autoscale.Decision{From: from.Desired, To: rapid.IntRange(2, 8).Draw(t, "to")}}
 	case 2:
-		return state.Hold{Service: service, Count: ptr(rapid.IntRange(-1, 9).Draw(t, "hold"))}
+		return state.Hold{Service: service, Count: new(rapid.IntRange(-1, 9).Draw(t, "hold"))}
 	case 3, 4, 5:
 		s := c.Spec.Services[service]
 		return state.Place{Service: service, Slot: rapid.IntRange(1, 4).Draw(t, "slot"), Host: name, Revision: s.Hash}

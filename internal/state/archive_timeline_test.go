@@ -68,7 +68,7 @@ func TestChainFollowsTimelines(t *testing.T) {
 }
 
 func TestChainSkipsToALaterTimeline(t *testing.T) {
-	l := &pairLog{T: t, log: log{Cluster: state.New(), now: epoch}}
+	l := &pairLog{T: t, Cluster: state.New(), now: epoch}
 	l.commit(state.CreateCluster{ID: "c1"})
 	l.commit(state.RegisterHost{Name: "a", Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 9})
 	l.commit(archivedSpec(0))

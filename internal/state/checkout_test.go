@@ -19,7 +19,7 @@ func TestFormat9NeverGetsWhatItWouldDrop(t *testing.T) {
 		"provenance":  func(s *state.Spec) { s.Inputs.Provenance = map[string]state.Provenance{"A=": {ID: "v1"}} },
 		"users": func(s *state.Spec) {
 			web := s.Services["web"]
-			web.Ingress = &lbconfig.Ingress{Access: lbconfig.Access{Users: lbconfig.Text{Text: "u:hash"}}}
+			web.Ingress = &lbconfig.Ingress{Users: lbconfig.Text{Text: "u:hash"}}
 			s.Services["web"] = web
 		},
 	} {

@@ -21,7 +21,7 @@ func checksumsOf(t *testing.T, c state.Cluster) state.Checksums {
 func clusterToSum() state.Cluster {
 	c := state.New()
 	c.Time = time.Date(2026, 3, 29, 0, 30, 0, 0, time.UTC)
-	c.Spec.Inputs = &state.Inputs{Files: []state.InputFile{{ID: "1", BundleFile: state.BundleFile{Data: []byte("secret")}}}}
+	c.Spec.Inputs = &state.Inputs{Files: []state.InputFile{{ID: "1", Data: []byte("secret")}}}
 	c.Hosts = c.Hosts.Put("a", state.Host{Name: "a", SpecError: "cut in a rune \xc3", Labels: map[string]string{"x": "1", "y": "2", "z": "3"}})
 	c.Scales = c.Scales.Put("web", state.Scale{Service: "web"})
 	return c

@@ -183,7 +183,7 @@ func TestFileStaysWhileARevisionStoresOrMountsIt(t *testing.T) {
 	mounted := func(s *scene) { s.Web.Container.Mounts = []state.Mount{{Type: "bind", Source: "/shop/etc"}} }
 	expect("unused", "")
 	expect("stored", "revision", func(s *scene) {
-		s.Spec.Inputs = &state.Inputs{Files: []state.InputFile{{BundleFile: state.BundleFile{Name: "etc/app"}}}}
+		s.Spec.Inputs = &state.Inputs{Files: []state.InputFile{{Name: "etc/app"}}}
 	})
 	expect("mounted", "revision", mounted)
 	expect("a copy is mounted", "", mounted, func(s *scene) { s.Web.Container.Mounts[0].Copy.ID = "1" })

@@ -43,10 +43,10 @@ func TestUnhealthyInstancesFailOneAtATime(t *testing.T) {
 
 func TestADrainThatWasPlannedForFewerIsRefused(t *testing.T) {
 	l := founded(t)
-	l.apply(state.Hold{Service: "web", Count: ptr(2)})
+	l.apply(state.Hold{Service: "web", Count: new(2)})
 	l.apply(place("web", 1), place("web", 2))
 	id := fmt.Sprintf("web-1.%d", l.index)
-	l.apply(state.Hold{Service: "web", Count: ptr(3)})
+	l.apply(state.Hold{Service: "web", Count: new(3)})
 	if err := l.apply(state.Drain{ID: id, Desired: 2})[0]; !errors.Is(err, state.ErrRefused) {
 		t.Errorf("3 are wanted by now: %v", err)
 	}
@@ -63,14 +63,14 @@ func TestAPlacementIsRefusedWhenFewerAreWanted(t *testing.T) {
 		meanwhile state.Command
 		refused   bool
 	}{
-		{"as many are wanted", state.Hold{Service: "web", Count: ptr(3)}, false},
-		{"more are wanted", state.Hold{Service: "web", Count: ptr(4)}, false},
-		{"fewer are wanted", state.Hold{Service: "web", Count: ptr(2)}, true},
+		{"as many are wanted", state.Hold{Service: "web", Count: new(3)}, false},
+		{"more are wanted", state.Hold{Service: "web", Count: new(4)}, false},
+		{"fewer are wanted", state.Hold{Service: "web", Count: new(2)}, true},
 		{"the service is stopped", state.StopService{Service: "web", By: "a test"}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := founded(t)
-			l.must(t, state.Hold{Service: "web", Count: ptr(3)}, tc.meanwhile)
+			l.must(t, state.Hold{Service: "web", Count: new(3)}, tc.meanwhile)
 			planned := place("web", 1)
 			planned.Desired = 3
 			if err := l.apply(planned)[0]; errors.Is(err, state.ErrRefused) != tc.refused {

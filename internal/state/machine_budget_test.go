@@ -140,7 +140,7 @@ func TestArgumentsOfTheProgramCanChange(t *testing.T) {
 }
 
 func tokenSpec(hash, token string) state.Spec {
-	file := state.InputFile{BundleFile: state.BundleFile{Name: "token", Data: []byte(token)}, Kind: state.InputKey, ID: token}
+	file := state.InputFile{Name: "token", Data: []byte(token), Kind: state.InputKey, ID: token}
 	return state.Spec{
 		Hash: hash, Inputs: &state.Inputs{Dir: "/shop", Files: []state.InputFile{file}},
 		HostPool: &state.HostPool{Max: 1, JoinWithin: time.Minute, Billing: time.Hour, Hetzner: &state.Hetzner{TokenFile: "/shop/token"}},

@@ -263,7 +263,7 @@ func TestDirectorySourceIsTheInnermostWritableMount(t *testing.T) {
 }
 
 func TestDataDoesNotMoveBehindAStandbysBack(t *testing.T) {
-	recovery := state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", RestoreOptions: state.RestoreOptions{Empty: true}}
+	recovery := state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", Empty: true}
 	expect := statetest.Rules(t, statetest.With(statetest.New, loseA), rejection(recovery))
 	expect("a usable standby", "newer than its backups")
 	expect("an incomplete standby", "", standbyAt(state.StandbyOffered))

@@ -92,7 +92,7 @@ func (l *pairLog) synchronize() {
 
 // newPair returns a primary on a with a synchronous standby on b.
 func newPair(t *testing.T) *pairLog {
-	l := &pairLog{T: t, log: log{Cluster: state.New(), now: epoch}}
+	l := &pairLog{T: t, Cluster: state.New(), now: epoch}
 	l.commit(state.CreateCluster{ID: "c1"})
 	for _, name := range []string{"a", "b", "c"} {
 		l.commit(state.RegisterHost{Name: name, Address: "127.0.0.1", CPUs: 2, Memory: 4 << 30, Format: 8})
@@ -157,7 +157,7 @@ func TestOnlyAnOperatorPromotesAStandbyThatMayBeBehind(t *testing.T) {
 	l.steps(state.StepLeave)
 	l.commit(state.LoseHost{Name: "a"})
 	l.rejects(state.SwitchPrimary{Service: "db"}, "--force")
-	l.rejects(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "c", RestoreOptions: state.RestoreOptions{Empty: true}}, "data switch db")
+	l.rejects(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "c", Empty: true}, "data switch db")
 	l.rejects(state.AssignStandby{Service: "db", Version: l.pair().Version, Host: "c"}, "not ready")
 	lineage := l.pair().Lineage
 	l.commit(state.SwitchPrimary{Service: "db", Force: true})

@@ -105,7 +105,7 @@ func TestSideProjectDoesNotBlockARebuild(t *testing.T) {
 	l := poolLog{&log{Cluster: state.New(), now: epoch}, t}
 	l.accept(state.CreateCluster{ID: "c1"}, poolRegistration("a", "a"), deploySide(l.Cluster, sideSpec("blog", "1"), 0))
 	l.startSide("blog")
-	rebuild := state.BeginRebuild{RebuildSource: state.RebuildSource{Location: "/backups"}}
+	rebuild := state.BeginRebuild{Location: "/backups"}
 	l.accept(rebuild, l.revise(spec("1")), state.FinishRebuild{})
 	l.reject(rebuild, "only a new cluster")
 }

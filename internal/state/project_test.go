@@ -82,7 +82,7 @@ func TestRecoveryGivesUpOnlyItsOwnProjectsMigration(t *testing.T) {
 		runs[project] = state.InstanceID(name, 1, l.Index)
 	}
 	l.accept(state.LoseHost{Name: "a", Why: "no contact"})
-	l.accept(state.BeginTask{Kind: state.TaskRecover, Service: "pr-1.web", Host: "spare", RestoreOptions: state.RestoreOptions{Empty: true}})
+	l.accept(state.BeginTask{Kind: state.TaskRecover, Service: "pr-1.web", Host: "spare", Empty: true})
 	task, _ := l.Tasks.Get("pr-1.web")
 	l.accept(state.FinishTask{ID: task.ID, Service: task.Service})
 	for project, waits := range map[string]bool{"staging": true, "pr-1": false} {

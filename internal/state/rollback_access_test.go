@@ -19,7 +19,7 @@ func (g guarded) spec(hash string) state.Spec {
 	web := state.Service{Name: "web", Hash: hash, Replicas: 1, Ingress: &lbconfig.Ingress{Hosts: []string{"_"}, Port: 80}}
 	in := &state.Inputs{Dir: "/shop"}
 	add := func(name, text string) {
-		in.Files = append(in.Files, state.InputFile{BundleFile: state.BundleFile{Name: name, Data: []byte(text)}, Kind: state.InputSecret, ID: text})
+		in.Files = append(in.Files, state.InputFile{Name: name, Data: []byte(text), Kind: state.InputSecret, ID: text})
 	}
 	if g.secret != "" {
 		add("key", g.secret)

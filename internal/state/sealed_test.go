@@ -29,7 +29,7 @@ func fixtureKey(t *testing.T) (*seal.Ring, string) {
 }
 
 func secretSpec(hash string) state.Spec {
-	file := state.InputFile{BundleFile: state.BundleFile{Name: "token", Data: []byte(marker), Mode: 0o644}, Kind: state.InputSecret, ID: "f1"}
+	file := state.InputFile{Name: "token", Data: []byte(marker), Mode: 0o644, Kind: state.InputSecret, ID: "f1"}
 	return state.Spec{
 		Hash: hash, Source: "# " + marker, Project: "shop",
 		Inputs: &state.Inputs{Dir: "/etc/supervisord", Files: []state.InputFile{file}, Variables: []state.Variable{{Name: "A", Value: marker, ID: "v1", Origin: state.OriginFile}}},

@@ -11,7 +11,7 @@ import (
 func TestPredecessors(t *testing.T) {
 	type sites map[string]lbconfig.Ingress
 	on := func(hosts ...string) lbconfig.Ingress { return lbconfig.Ingress{Hosts: hosts} }
-	below := lbconfig.Ingress{Hosts: []string{"a"}, Part: lbconfig.Part{Paths: []string{"/api"}}}
+	below := lbconfig.Ingress{Hosts: []string{"a"}, Paths: []string{"/api"}}
 	for name, tc := range map[string]struct {
 		before, after sites
 		want          string

@@ -190,7 +190,7 @@ func (cmd BeginTask) apply(ch *change) error {
 	t := Task{
 		ID: fmt.Sprintf("%s.%d", cmd.Service, ch.index), Kind: cmd.Kind, Service: cmd.Service, Host: cmd.Host,
 		Backup: cmd.Backup, Backups: cmd.Backups, To: cmd.To, By: cmd.By, Before: cmd.Before, Began: ch.now, RestoreOptions: cmd.RestoreOptions,
-		RestoreSteps: RestoreSteps{ForRollback: cmd.ForRollback}, AfterMigration: cmd.AfterMigration,
+		ForRollback: cmd.ForRollback, AfterMigration: cmd.AfterMigration,
 	}
 	if done, isRepeated := ch.AlreadyRestored(t, ch.now); isRepeated && cmd.Once {
 		return refuse("%s has already been restored (%s)", t.Backup, done.ID)

@@ -3,6 +3,7 @@ package nginx_test
 import (
 	"context"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -30,9 +31,7 @@ def application(env, start):
 )
 
 func httpDownload(w http.ResponseWriter, r *http.Request) {
-	for name, values := range r.URL.Query() {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), r.URL.Query())
 	if _, err := w.Write(make([]byte, downloadSize)); err == nil {
 		_ = os.WriteFile(r.Header.Get("Sent"), nil, 0o644) // the test checks for it
 	}

@@ -288,8 +288,7 @@ type local struct{ pid int }
 func (l local) Exec(ctx context.Context, argv []string) ([]byte, int, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	output, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return output, exit.ExitCode(), nil
 	}
 	return output, 0, err

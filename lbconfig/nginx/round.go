@@ -212,8 +212,7 @@ func (r *round) test(ctx context.Context, n uint64) error {
 	}
 	r.step("copied the main file", n)
 	err := r.process.Test(ctx, r.main.copyFile())
-	var refused *ConfigError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*ConfigError](err); ok {
 		// The testing binary may be older than the nginx that reported its
 		// version.
 		r.version = version{}

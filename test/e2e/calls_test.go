@@ -50,7 +50,7 @@ type tiers struct {
 func startTiers(t testing.TB, name, keys string) *tiers {
 	t.Helper()
 	binary, _ := build(t)
-	s := &tiers{pathSite: pathSite{site: newSite(t, binary, "")}, image: buildApp(t)}
+	s := &tiers{site: newSite(t, binary, ""), image: buildApp(t)}
 	s.name = name
 	s.check(s.WriteCompose(s.file(keys, "")))
 	s.check(s.Start(s.ctx))

@@ -50,7 +50,7 @@ func newMishapRig(b *testing.B, rate float64) *mishapRig {
 		binary, _ = build(b)
 	}
 	return &mishapRig{
-		pathSite: pathSite{site: newSite(b, binary, "")}, b: b,
+		site: newSite(b, binary, ""), b: b,
 		traffic: arrivals.Load{Schedule: arrivals.Schedule{{Rate: rate, For: time.Hour}}, Timeout: 5 * time.Second, Seed: rand.Uint64()},
 	}
 }

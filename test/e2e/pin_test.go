@@ -95,7 +95,7 @@ func TestRestartKeepsAnImageThatWasDeployedAgain(t *testing.T) {
 	}
 	tags := func() string { return docker("images", "--format", "{{.Repository}}:{{.Tag}}", repository) }
 	t.Cleanup(func() {
-		for _, tag := range strings.Fields(tags()) {
+		for tag := range strings.FieldsSeq(tags()) {
 			docker("rmi", tag)
 		}
 	})

@@ -255,8 +255,8 @@ func (s *faultyShop) partition() {
 // BenchmarkRollbackWithData measures how long a site fails while a rollback restores 1 GiB of PostgreSQL.
 func BenchmarkRollbackWithData(b *testing.B) {
 	binary, _ := build(b)
-	s := orderShop{engine: orderEngines()[0], app: buildOrders(b), storage: filepath.Join(b.TempDir(), "data"), host: "demo", rows: 1_100_000}
-	s.site = newSite(b, cmp.Or(*restoreBinary, binary), "1s")
+	s := orderShop{engine: orderEngines()[0], app: buildOrders(b), storage: filepath.Join(b.TempDir(), "data"), host: "demo", rows: 1_100_000,
+		site: newSite(b, cmp.Or(*restoreBinary, binary), "1s")}
 	if err := cmp.Or(s.WriteCompose(s.file(1)), s.Start(s.ctx)); err != nil {
 		b.Fatal(err)
 	}

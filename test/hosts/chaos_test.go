@@ -279,7 +279,7 @@ func (o *operator) kept() {
 	var versions []int
 	for _, on := range o.Hosts {
 		out := o.exec(on, "sh", "-c", `for id in $(docker ps -q --filter label=io.supervisord.service=backend); do docker inspect -f '{{join .Config.Env "\n"}}' $id | sed -n s/^VERSION=//p; done`)
-		for _, text := range strings.Fields(out) {
+		for text := range strings.FieldsSeq(out) {
 			version, err := strconv.Atoi(text)
 			o.must(err)
 			versions = append(versions, version)

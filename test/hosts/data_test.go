@@ -5,6 +5,7 @@ package hosts_test
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -64,10 +65,8 @@ func relocate(s *scene) {
 		st, err := third.Status(s.Context())
 		s.must(err)
 		for _, h := range st.Hosts {
-			for _, name := range h.Data {
-				if name == "books" {
-					return h.Name
-				}
+			if slices.Contains(h.Data, "books") {
+				return h.Name
 			}
 		}
 		return ""

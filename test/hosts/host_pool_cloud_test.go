@@ -57,7 +57,7 @@ func startCloud(s *scene) *cloud {
 	c := &cloud{t: s.T, fleet: s.Fleet, servers: map[string]*cloudServer{}}
 	c.api = &hetznertest.Cloud{ActionTime: 2 * time.Second, SoldOut: []string{"cx33 fsn1"}, OnCreate: c.create, OnDelete: c.delete}
 	c.api.NetworkRange = s.Hosts[0].IP + "/16"
-	c.api.Add(hetznertest.Server{Order: hetznertest.Order{Name: "unrelated"}})
+	c.api.Add(hetznertest.Server{Name: "unrelated"})
 	s.Cleanup(c.running.Wait)
 	for _, h := range s.Hosts {
 		l, err := h.Listen(s.Context(), cloudAddress)

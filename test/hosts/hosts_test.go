@@ -357,7 +357,7 @@ func deploys(s *scene) {
 	}
 	s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
 	for _, h := range s.Hosts {
-		for _, id := range strings.Fields(s.exec(h, "docker", "ps", "-q")) {
+		for id := range strings.FieldsSeq(s.exec(h, "docker", "ps", "-q")) {
 			if env := s.exec(h, "docker", "inspect", "-f", "{{.Config.Env}}", id); !strings.Contains(env, "WORK_MS=7") {
 				s.Errorf("%s on %s has %s", id, h.Name, env)
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,10 +50,8 @@ func (s *scene) responds(h *hosts.Host, path string, want int) func() string {
 func (s *scene) awaitHost(on *hosts.Host, what string, is func(api.Host) bool) time.Duration {
 	return s.eventually(what, 2*time.Minute, func() string {
 		st, err := on.Status(s.Context())
-		for _, h := range st.Hosts {
-			if is(h) {
-				return ""
-			}
+		if slices.ContainsFunc(st.Hosts, is) {
+			return ""
 		}
 		return fmt.Sprint(st.Hosts, err)
 	})

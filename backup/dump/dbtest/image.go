@@ -165,7 +165,7 @@ func (p packer) program(t testing.TB, name string) error {
 	}
 	lines := bufio.NewScanner(bytes.NewReader(out))
 	for lines.Scan() {
-		for _, word := range strings.Fields(lines.Text()) {
+		for word := range strings.FieldsSeq(lines.Text()) {
 			if !strings.HasPrefix(word, "/") {
 				continue
 			}

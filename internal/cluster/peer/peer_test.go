@@ -242,13 +242,13 @@ func TestTruncatedLogIsAnError(t *testing.T) {
 }
 
 func (n *node) Here(_ context.Context, q peer.CandidatesQuery) ([]state.Candidate, error) {
-	return []state.Candidate{{Adoptee: state.Adoptee{Name: "shop_web_1", Service: q.Named["shop_web_1"]}}}, n.err
+	return []state.Candidate{{Name: "shop_web_1", Service: q.Named["shop_web_1"]}}, n.err
 }
 
 func TestAdoptionCandidatesFromPeer(t *testing.T) {
 	c, at := serve(t, &node{})
 	got, err := c.Candidates(t.Context(), at, map[string]string{"shop_web_1": "web"})
-	check(t, "candidates", err, []state.Candidate{{Adoptee: state.Adoptee{Name: "shop_web_1", Service: "web"}}}, got)
+	check(t, "candidates", err, []state.Candidate{{Name: "shop_web_1", Service: "web"}}, got)
 }
 
 func TestASessionWithAnInstanceOfAnotherHost(t *testing.T) {

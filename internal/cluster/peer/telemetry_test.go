@@ -134,7 +134,7 @@ func TestMeasurementsArriveUnchanged(t *testing.T) {
 
 func TestFollowersShareOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &measured{node: node{err: &exchange.NotLeaderError{Address: "b"}}}
+		m := &measured{err: &exchange.NotLeaderError{Address: "b"}}
 		c := (&link{to: m.handler()}).client()
 		if _, err := c.Round(t.Context(), "a"); !errors.Is(err, exchange.ErrNotLeader) {
 			t.Fatalf("got %v", err)

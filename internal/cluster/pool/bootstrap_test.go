@@ -54,11 +54,11 @@ func newBoot(t *testing.T) *boot {
 		b.name = name
 	}
 	b.cluster.Must(t, state.OrderMachine{Name: b.name, Revision: 1, Token: b.token.ID, Hash: b.token.Hash()})
-	for _, tool := range strings.Fields("curl cat chmod cut ls mktemp rm sha256sum tail") {
+	for tool := range strings.FieldsSeq("curl cat chmod cut ls mktemp rm sha256sum tail") {
 		path := testenv.Tool(t, tool)
 		b.program(tool, `exec `+path+` "$@"`)
 	}
-	for _, name := range strings.Fields("dockerd nginx systemctl apt-get sleep") {
+	for name := range strings.FieldsSeq("dockerd nginx systemctl apt-get sleep") {
 		b.program(name, "")
 	}
 	b.program("uname", "echo "+runtime.GOARCH)

@@ -43,7 +43,7 @@ func TestImageDeploysStoreFilesOnce(t *testing.T) {
 	in := &state.Inputs{}
 	for n := range 4 {
 		name := fmt.Sprint(n)
-		in.Files = append(in.Files, state.InputFile{ID: name, BundleFile: state.BundleFile{Name: name, Data: bytes.Repeat([]byte(name), 256<<10)}})
+		in.Files = append(in.Files, state.InputFile{ID: name, Name: name, Data: bytes.Repeat([]byte(name), 256<<10)})
 	}
 	for n := range deploys {
 		image := fmt.Sprint("app:", n)

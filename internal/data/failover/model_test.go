@@ -222,12 +222,11 @@ func (h *host) observe() failover.Server {
 	if s.locked {
 		return failover.Server{Error: "no pg_hba.conf entry"}
 	}
-	out := failover.Server{Instance: s.instance, Status: postgres.Status{
+	out := failover.Server{Instance: s.instance,
 		Version: 150000, System: "1", User: "postgres", Directory: "/data", Commit: "on", MaxWAL: 1 << 30,
 		Recovery: d.standby, Position: position(len(d.wal)), Replayed: position(d.replayed), WaitsFor: d.waitsFor,
 		Attached: d.attached != "", Receiving: s.receiving && d.standby, Sessions: []string{s.keeper}, Checkpoint: 1,
-		Paused: s.paused || h.stuck(), Limits: limits(s.limit),
-	}}
+		Paused: s.paused || h.stuck(), Limits: limits(s.limit)}
 	out.WALSpace, out.Unlimited, out.SlotLimit = walSpace, d.slotLimit <= 0, d.slotLimit
 	for _, name := range slices.Sorted(maps.Keys(d.slots)) {
 		out.Slots = append(out.Slots, postgres.Slot{Name: name, Retained: s.retained})

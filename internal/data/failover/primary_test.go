@@ -26,12 +26,11 @@ const walEnd = 1 << 30
 func onPrimary() *scene {
 	s := &scene{Scene: statetest.New(), host: "a"}
 	name := failover.Name(1)
-	s.server = failover.Server{Instance: s.Primary.ID, Status: postgres.Status{
+	s.server = failover.Server{Instance: s.Primary.ID,
 		Version: 150000, System: "1", User: "postgres", Directory: "/data", Position: walEnd,
 		WaitsFor: name, Commit: "on", MaxWAL: 1 << 30, Unlimited: true, Sessions: []string{failover.LeaseName(s.Pair)},
 		Slots:   postgres.Slots{{Name: name, Active: true}},
-		Senders: []postgres.Sender{{Name: name, Streaming: true, Sync: true, Flushed: walEnd, Replayed: walEnd}},
-	}}
+		Senders: []postgres.Sender{{Name: name, Streaming: true, Sync: true, Flushed: walEnd, Replayed: walEnd}}}
 	return s
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/data/failover"
-	"github.com/supervisord/supervisord/internal/data/postgres"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/statetest"
 )
@@ -13,9 +12,8 @@ import (
 // onStandby returns the host of a synchronous standby that has replayed everything.
 func onStandby() *scene {
 	s := &scene{Scene: statetest.New(), host: "b"}
-	s.server = failover.Server{Instance: s.Standby.ID, Status: postgres.Status{
-		System: "1", Recovery: true, Attached: true, Receiving: true, Position: walEnd, Replayed: walEnd,
-	}}
+	s.server = failover.Server{Instance: s.Standby.ID,
+		System: "1", Recovery: true, Attached: true, Receiving: true, Position: walEnd, Replayed: walEnd}
 	s.Pair.Standby.Reached = walEnd
 	return s
 }

@@ -52,7 +52,7 @@ func blockedJob(project string) scene {
 	cluster := state.New()
 	cluster.Projects = cluster.Projects.Put("staging", state.Project{Name: "staging"})
 	cluster.Instances = cluster.Instances.Put("blocker", state.Instance{ID: "blocker", Name: "backend-1", Service: "backend"})
-	run := job{Instance: state.Instance{ID: "run", Service: state.Qualify(project, "migrate")}}
+	run := job{ID: "run", Service: state.Qualify(project, "migrate")}
 	return scene{cluster: cluster, database: state.Qualify(project, "db"), jobs: []job{run}, sessions: []Session{
 		{PID: 1, owner: "blocker"},
 		{PID: 2, Wait: "a", ForTable: true, Blockers: []int{1}, owner: "run", tableName: "patients"},

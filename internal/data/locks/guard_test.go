@@ -110,7 +110,7 @@ func (r *rig) clients(context.Context, string, int, []netip.AddrPort) (map[netip
 	out, err := r.db.Shell("SELECT host(client_addr) || ':' || client_port, application_name "+
 		"FROM pg_stat_activity WHERE client_port > 0", "psql", "-XqAt", "-d", "shop")
 	found := map[netip.AddrPort]string{}
-	for _, line := range strings.Fields(out) {
+	for line := range strings.FieldsSeq(out) {
 		if address, name, _ := strings.Cut(line, "|"); name != "stranger" {
 			found[netip.MustParseAddrPort(address)] = name
 		}

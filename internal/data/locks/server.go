@@ -145,11 +145,12 @@ func (p database) TableName(ctx context.Context, t Table) (string, error) {
 		p.lasting = p.connect(ctx)
 		defer p.Close()
 	}
-	uri := "postgresql:///"
+	var uri strings.Builder
+	uri.WriteString("postgresql:///")
 	for _, b := range []byte(t.Database) {
-		uri += fmt.Sprintf("%%%02X", b)
+		uri.WriteString(fmt.Sprintf("%%%02X", b))
 	}
-	out, err := p.query(ctx, fmt.Sprintf("\\connect -reuse-previous=on %s\nSELECT '%d'::pg_catalog.regclass;", uri, t.OID))
+	out, err := p.query(ctx, fmt.Sprintf("\\connect -reuse-previous=on %s\nSELECT '%d'::pg_catalog.regclass;", uri.String(), t.OID))
 	if err != nil {
 		return "", fmt.Errorf("read the name of table %d: %w", t.OID, err)
 	}

@@ -34,7 +34,7 @@ func TestCover(t *testing.T) {
 	} {
 		var listed []piece
 		for _, p := range c.pieces {
-			listed = append(listed, piece{span: span{from: p[0], to: p[1]}})
+			listed = append(listed, piece{from: p[0], to: p[1]})
 		}
 		run, gap := cover(listed, c.from, c.end)
 		var got []string
@@ -169,9 +169,8 @@ func TestBrokenBy(t *testing.T) {
 		"was removed":       func(h *state.Chain, _ *facts) { h.Receiver = "removed" },
 	} {
 		h := state.Chain{ID: "c", Source: source, Receiver: "a", Copies: []state.ChainCopy{{Target: "/b", End: 100}}}
-		f := facts{Status: postgres.Status{
-			System: source.System, Timeline: source.Timeline, Position: 100, Slots: postgres.Slots{{Name: SlotName("c"), Retained: 1000}},
-		}}
+		f := facts{
+			System: source.System, Timeline: source.Timeline, Position: 100, Slots: postgres.Slots{{Name: SlotName("c"), Retained: 1000}}}
 		change(&h, &f)
 		if got := BrokenBy(c, h, f.Status, 1000); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
@@ -181,7 +180,7 @@ func TestBrokenBy(t *testing.T) {
 
 func TestReceiverNeverCountsAsAStandby(t *testing.T) {
 	for names, rejected := range map[string]bool{"": false, "s1": false, `FIRST 1 (s1, "s2")`: false, "*": true, "ANY 1(s1,*)": true, `"*"`: true, "Supervisord_WAL": true} {
-		if got := (facts{Status: postgres.Status{WaitsFor: names}}).unsupported(); (got != "") != rejected {
+		if got := (facts{WaitsFor: names}).unsupported(); (got != "") != rejected {
 			t.Errorf("synchronous_standby_names = %q: %q", names, got)
 		}
 	}

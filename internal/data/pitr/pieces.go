@@ -101,7 +101,7 @@ func listPieces(ctx context.Context, targets []backup.Target, dir string) (all [
 func cover(sorted []piece, from, end state.LSN) (run []piece, gap *state.WALGap) {
 	at := from
 	for k := 0; k < len(sorted); {
-		best := piece{span: span{to: at}}
+		best := piece{to: at}
 		for ; k < len(sorted) && sorted[k].from <= at; k++ {
 			if sorted[k].to > best.to {
 				best = sorted[k]

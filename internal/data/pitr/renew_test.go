@@ -47,7 +47,7 @@ func TestRenewal(t *testing.T) {
 
 func TestMissingFiles(t *testing.T) {
 	h := state.Chain{Copies: []state.ChainCopy{{Target: "s3://b", End: 40}}, Bases: []state.BaseBackup{{ID: "base", Start: 10, End: 15}}}
-	whole := []piece{{span: span{from: 10, to: 20}}, {span: span{from: 20, to: 30}}, {span: span{from: 30, to: 40}}}
+	whole := []piece{{from: 10, to: 20}, {from: 20, to: 30}, {from: 30, to: 40}}
 	holed, stored := []piece{whole[0], whole[2]}, map[string]bool{"base": true}
 	if cmd, changed := missingFiles(h, stored, whole, false); changed {
 		t.Errorf("a complete archive is reported: %+v", cmd)

@@ -252,5 +252,5 @@ func (s *site) restores(at time.Time, task state.Task, sql, want string) {
 
 // byLocation returns a task that reads the archive without the state.
 func (s *site) byLocation() state.Task {
-	return state.Task{RestoreOptions: state.RestoreOptions{From: s.target + "/cluster/db"}}
+	return state.Task{From: s.target + "/cluster/db"}
 }

@@ -49,7 +49,7 @@ func (s *scene) run(t *testing.T, d time.Duration, each func()) {
 		each()
 		return []tunnel.Local{s.local}, !s.unlisted
 	}
-	daemon := Standbys{Options: Options{Cluster: s, Keepers: s, Root: s.root, Containers: containers, Log: slog.New(slog.DiscardHandler)}}
+	daemon := Standbys{Cluster: s, Keepers: s, Root: s.root, Containers: containers, Log: slog.New(slog.DiscardHandler)}
 	daemon.keepLeases(ctx)
 }
 

@@ -277,7 +277,7 @@ func TestRestoreOfFiles(t *testing.T) {
 			if tc.prepare != nil {
 				tc.prepare(o, h)
 			}
-			result := o.order(k, exchange.TaskOrder{Kind: state.TaskRestore, Backup: o.backups["first"], To: tc.to, RestoreOptions: state.RestoreOptions{Only: tc.only}})
+			result := o.order(k, exchange.TaskOrder{Kind: state.TaskRestore, Backup: o.backups["first"], To: tc.to, Only: tc.only})
 			if result.Error == "" != (tc.failure == "") || !strings.Contains(result.Error, tc.failure) {
 				t.Errorf("error %q, want %q", result.Error, tc.failure)
 			}
@@ -322,8 +322,8 @@ func TestRestoreFailsIfTheOtherServiceHasMoved(t *testing.T) {
 				}
 				return nil
 			}
-			order := exchange.TaskOrder{Kind: state.TaskRestore, Backup: o.backups["first"], To: "service:copy"}
-			order.Only = "one"
+			order := exchange.TaskOrder{Kind: state.TaskRestore, Backup: o.backups["first"], To: "service:copy",
+				Only: "one"}
 			if result := o.order(k, order); !strings.Contains(result.Error, "the data of copy has moved to b") {
 				t.Errorf("error %q, detail %q", result.Error, result.Detail)
 			}

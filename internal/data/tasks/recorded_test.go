@@ -63,7 +63,7 @@ func TestBackupsWithoutChecksums(t *testing.T) {
 		return known
 	}
 	find := func(r state.BackupRecord, kind state.TaskKind, trust bool) error {
-		task := state.Task{Kind: kind, Service: "db", Backup: r.ID, RestoreOptions: state.RestoreOptions{Trust: trust}}
+		task := state.Task{Kind: kind, Service: "db", Backup: r.ID, Trust: trust}
 		_, _, _, err := k.archives(t.Context(), c, &work{task: task})
 		return err
 	}

@@ -259,7 +259,7 @@ func TestRecover(t *testing.T) {
 			if tc.prepare != nil {
 				tc.prepare(o)
 			}
-			result := o.order(o.b, exchange.TaskOrder{Kind: state.TaskRecover, Service: "db", To: "b", Backup: o.backups[tc.backup], RestoreOptions: state.RestoreOptions{Empty: tc.empty}})
+			result := o.order(o.b, exchange.TaskOrder{Kind: state.TaskRecover, Service: "db", To: "b", Backup: o.backups[tc.backup], Empty: tc.empty})
 			c, _ := o.Current()
 			home, _ := c.Homes.Get("db")
 			if (home.Host == "b") != (tc.failure == "") || !strings.Contains(result.Error, tc.failure) || o.db.disk.has() != tc.has {

@@ -361,8 +361,8 @@ func (k storageKind) recoverFrom(ctx context.Context, w *work, spec state.Spec, 
 		return r, err
 	}
 	// Network file systems and the storage of services that were recovered first are intact.
-	for n := len(r.places) - 1; n >= 0; n-- {
-		if !hasSource(reserved, r.places[n]) {
+	for n, v := range slices.Backward(r.places) {
+		if !hasSource(reserved, v) {
 			if r.places = slices.Delete(r.places, n, n+1); r.tables != nil {
 				r.tables = slices.Delete(r.tables, n, n+1)
 			}

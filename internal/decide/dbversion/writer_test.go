@@ -66,7 +66,7 @@ func TestSupersededReleaseRemainsTheWriter(t *testing.T) {
 	s.deploy(mysqlSpec("8.4", "--typo"), state.Starting)
 	s.wantRollback(false)
 
-	s.commit(state.LoseHost{Name: "a"}, state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", RestoreOptions: state.RestoreOptions{Empty: true}})
+	s.commit(state.LoseHost{Name: "a"}, state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", Empty: true})
 	task, _ := s.c.Tasks.Get("db")
 	s.commit(state.FinishTask{ID: task.ID, Service: "db"})
 	s.wantRollback(true)

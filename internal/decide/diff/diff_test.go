@@ -148,7 +148,7 @@ func TestBetweenPastRevisions(t *testing.T) {
 	from := running(t).Spec
 	to := edited(from, "db", func(s *state.Service) { s.Container.Image = "postgres:17" })
 	to.Revision, to.Project, to.Nginx.Listen = 4, "store", []string{"8080"}
-	from.Inputs = &state.Inputs{Files: []state.InputFile{{BundleFile: state.BundleFile{Name: "s3.key", Data: []byte(secret)}, ID: "a"}}}
+	from.Inputs = &state.Inputs{Files: []state.InputFile{{Name: "s3.key", Data: []byte(secret), ID: "a"}}}
 	to.Inputs = &state.Inputs{Variables: []state.Variable{{Name: "TOKEN", Value: secret, ID: "b"}}}
 	d, err := Between(from, to)
 	want := Diff{

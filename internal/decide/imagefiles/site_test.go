@@ -18,7 +18,7 @@ func entry() lbconfig.Files { return lbconfig.Files{Path: "/", ImageDir: "/dist"
 // release starts a revision of web whose image has the same number.
 func release(s *statetest.Scene, revision uint64, files ...lbconfig.Files) {
 	s.Web.Hash, s.Web.Container.Image = fmt.Sprint(revision), fmt.Sprint("web:", revision)
-	s.Web.Ingress = &lbconfig.Ingress{Hosts: []string{"web.test"}, Own: lbconfig.Own{Files: files}}
+	s.Web.Ingress = &lbconfig.Ingress{Hosts: []string{"web.test"}, Files: files}
 	s.Retain(state.Release{Revision: revision, At: s.Time, State: state.ReleaseHealthy, Ended: s.Time})
 }
 
@@ -67,7 +67,7 @@ func TestPagesComeFromTheReleaseThatServes(t *testing.T) {
 	})
 	onlyDirChanges := func(s *statetest.Scene) {
 		s.Web.Hash, s.Web.Container.Image, s.Rollout.Services = "1", "web:1", nil
-		s.Web.Ingress = &lbconfig.Ingress{Own: lbconfig.Own{Files: []lbconfig.Files{{Path: "/", ImageDir: "/build"}}}}
+		s.Web.Ingress = &lbconfig.Ingress{Files: []lbconfig.Files{{Path: "/", ImageDir: "/build"}}}
 		s.Retain(state.Release{Revision: 2})
 	}
 	front("hosts lack a new directory", "web:1/dist", onlyDirChanges)
@@ -139,7 +139,7 @@ func TestCorrectedDirectoryIsWithdrawnImmediately(t *testing.T) {
 	l := imagefiles.Layout{Copies: map[string]time.Time{}}
 	for n, dir := range []string{"/app", "/dist"} {
 		f := lbconfig.Files{Path: "/", ImageDir: dir}
-		s.Web.Ingress = &lbconfig.Ingress{Own: lbconfig.Own{Files: []lbconfig.Files{f}}}
+		s.Web.Ingress = &lbconfig.Ingress{Files: []lbconfig.Files{f}}
 		s.Retain(state.Release{Revision: uint64(n + 2)})
 		l.Copies[imagefiles.CopyID(s.Web, f)] = time.Time{}
 	}

@@ -53,7 +53,7 @@ type load struct {
 
 // sum adds up the hosts that have just reported. Its Seconds are the shortest time on which a host's rates rest.
 func sum(hosts map[string]*host, now float64) load {
-	total := load{Report: Report{Seconds: math.Inf(1)}}
+	total := load{Seconds: math.Inf(1)}
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		h := hosts[name]
 		total.usual += h.usual * h.last.Instances

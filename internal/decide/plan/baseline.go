@@ -33,7 +33,7 @@ func (j releaseJudge) tryWithoutBaseline(t releaseTrial) string {
 		// A new site has no baseline under any leader.
 		return ""
 	}
-	assumed := Second{Definition: assumedDefinition, Counts: accesslog.Counts{Requests: assumedRequests, Errors: assumedErrors}}
+	assumed := Second{Definition: assumedDefinition, Requests: assumedRequests, Errors: assumedErrors}
 	t.old = slices.Concat([]Second{assumed}, t.old)
 	return j.try(t)
 }

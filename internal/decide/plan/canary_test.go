@@ -54,7 +54,7 @@ func TestCanaryRunsAlongsideStableInstances(t *testing.T) {
 	w.ready()
 	w.wants(w.round())
 	// The active revision is planned as if there were no canary.
-	w.must(state.Hold{Service: "web", Count: ptr(20)})
+	w.must(state.Hold{Service: "web", Count: new(20)})
 	said := w.round()
 	if len(said) != 11 || said[9] != "place web-22 v1 on a" || said[10] != "place canary web-23 v2 on a" {
 		t.Errorf("it grows by %q", said)

@@ -120,7 +120,7 @@ type wanted struct {
 func orderOf(c state.Cluster, name string) (o wanted, at time.Time) {
 	cert, has := c.Certificates.Get(name)
 	order, _ := c.CertOrders.Get(name)
-	o = wanted{CertOrder: CertOrder{Name: name, Renew: has}, expires: cert.NotAfter, failures: order.Failures}
+	o = wanted{Name: name, Renew: has, expires: cert.NotAfter, failures: order.Failures}
 	o.side = c.Scope() != ""
 	firstAttempt := order.Next
 	if r, ok := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); ok && order.Next.IsZero() {

@@ -180,7 +180,7 @@ func (r *round) victimsOn(host string, s state.Service, gone []state.Instance) [
 		return nil
 	}
 	// Spare the most valuable instances first.
-	for n := len(victims) - 1; n >= 0; n-- {
+	for n := range slices.Backward(victims) {
 		if without := slices.Delete(slices.Clone(victims), n, n+1); suffice(without) {
 			victims = without
 		}

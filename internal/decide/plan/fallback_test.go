@@ -198,7 +198,7 @@ func TestRecoveryDuringPauseDoesNotDowngrade(t *testing.T) {
 	w.must(state.PauseRollout{Revision: w.Spec.Revision, Why: "another service failed"})
 	w.spin(2, 24*time.Hour)
 	w.must(state.LoseHost{Name: "a"})
-	w.must(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", RestoreOptions: state.RestoreOptions{Empty: true}})
+	w.must(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", Empty: true})
 	task, _ := w.Tasks.Get("db")
 	w.must(state.FinishTask{Service: "db", ID: task.ID})
 	last := w.spin(2, time.Second)

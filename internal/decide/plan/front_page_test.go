@@ -8,7 +8,6 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/state/statetest"
 	"github.com/supervisord/supervisord/lbconfig"
-	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
 
 func TestReleaseFailsIfOnlyTheOldInstancesServeTheFrontPage(t *testing.T) {
@@ -57,5 +56,5 @@ func TestReleaseFailsIfOnlyTheOldInstancesServeTheFrontPage(t *testing.T) {
 	check("the database is down", "", func(s *scene) { s.Primary.Unhealthy = "refused" })
 	check("the evidence is from another release", "", func(s *scene) { s.page.Revision = 1 })
 	check("the errors are accepted", "", func(s *scene) { s.Amend(2, func(r *state.Release) { r.AcceptErrors = true }) })
-	check("the site has enough visitors", "", func(s *scene) { s.responses = []Second{{At: s.Time, Counts: accesslog.Counts{Requests: judgeLeast}}} })
+	check("the site has enough visitors", "", func(s *scene) { s.responses = []Second{{At: s.Time, Requests: judgeLeast}} })
 }

@@ -84,7 +84,7 @@ func TestGlobalServiceFollowsHosts(t *testing.T) {
 	w.must(state.RemoveHost{Name: "d", Force: true})
 	w.runToRest()
 	w.wantsLayout("a:v1 b:v1 c:v1")
-	if _, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{Commands: []state.Command{state.Hold{Service: "web", Count: ptr(1)}}}); !errors.Is(errs[0], state.ErrRefused) {
+	if _, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{Commands: []state.Command{state.Hold{Service: "web", Count: new(1)}}}); !errors.Is(errs[0], state.ErrRefused) {
 		t.Errorf("scaling a global service: %v", errs[0])
 	}
 	w.must(state.Hold{Service: "web"})

@@ -113,7 +113,7 @@ func (w *world) wantsRefusal(o plan.TaskOrder, want string) {
 // beginMove starts a move and lets its services stop.
 func (w *world) beginMove(service, to string, join bool) state.Task {
 	w.t.Helper()
-	w.must(state.BeginTask{Kind: state.TaskMove, Service: service, Host: to, RestoreOptions: state.RestoreOptions{Join: join}})
+	w.must(state.BeginTask{Kind: state.TaskMove, Service: service, Host: to, Join: join})
 	task, _ := w.Tasks.Get(service)
 	w.must(state.VacateService{Task: task.ID, Service: service})
 	w.settledHosts()
@@ -197,7 +197,7 @@ func TestSplitGroupIsReportedAndJoined(t *testing.T) {
 
 func TestReaderOfSplitGroupKeepsItsCopy(t *testing.T) {
 	w := placedOn(t, "a b b", mounting("celery", "uploads"), mounting("front", "uploads:ro"), mounting("web", "uploads"))
-	w.must(state.LoseHost{Name: "a"}, state.Hold{Service: "front", Count: ptr(2)})
+	w.must(state.LoseHost{Name: "a"}, state.Hold{Service: "front", Count: new(2)})
 	w.wantsHosts("celery@a front@b front@b web@b")
 }
 
@@ -358,7 +358,7 @@ func TestHostThatReturnsDuringRecoveryDoesNotRunOnSupersededStorage(t *testing.T
 		t.Run(name, func(t *testing.T) {
 			w := placedOn(t, "a a", mounting("web", "uploads"), tc.worker)
 			w.must(state.LoseHost{Name: "a"})
-			w.must(state.BeginTask{Kind: state.TaskRecover, Service: "web", Host: "b", RestoreOptions: state.RestoreOptions{Empty: true}})
+			w.must(state.BeginTask{Kind: state.TaskRecover, Service: "web", Host: "b", Empty: true})
 			w.finishTask("web")
 			w.must(state.HostReturned{Name: "a"})
 			w.wantsHosts(tc.want)
@@ -366,7 +366,7 @@ func TestHostThatReturnsDuringRecoveryDoesNotRunOnSupersededStorage(t *testing.T
 				t.Errorf("the split groups are %v", split)
 			}
 			if w.LeftBehind("worker") {
-				w.must(state.BeginTask{Kind: state.TaskMove, Service: "worker", Host: "b", RestoreOptions: state.RestoreOptions{Join: true}})
+				w.must(state.BeginTask{Kind: state.TaskMove, Service: "worker", Host: "b", Join: true})
 				w.finishTask("worker")
 			}
 			w.wantsHosts("web@b worker@b")
@@ -411,7 +411,7 @@ func TestRecoveryAcceptsFilesThatItDoesNotRestore(t *testing.T) {
 	app.Backup.Storage.Paths, app.SharedMounts = []string{"/in/uploads"}, []string{"/mnt/nas"}
 	w := placedOn(t, "a a", mounting("db", "/srv/data/db"), app)
 	w.must(state.LoseHost{Name: "a"})
-	w.must(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", RestoreOptions: state.RestoreOptions{Empty: true}})
+	w.must(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: "b", Empty: true})
 	w.finishTask("db")
 	if got := plan.RecoveredStorage(w.Cluster, "web", "b"); len(got) != 1 || got[0].Source != "uploads" {
 		t.Errorf("the recovery needs %+v to be empty", got)

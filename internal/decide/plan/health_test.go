@@ -196,7 +196,7 @@ func TestUnhealthyInstanceDrainsBeforeMovingInstance(t *testing.T) {
 	if len(onA) != 2 || len(onB) != 1 {
 		t.Fatalf("they are on %s", w.spread())
 	}
-	w.must(state.Fail{ID: onA[1].ID, Reason: "exit 1"}, state.DrainHost{Name: "b"}, state.Hold{Service: "web", Count: ptr(1)})
+	w.must(state.Fail{ID: onA[1].ID, Reason: "exit 1"}, state.DrainHost{Name: "b"}, state.Hold{Service: "web", Count: new(1)})
 	w.makeUnhealthy(onA[0].Name)
 	w.round()
 	if i, _ := w.Instances.Get(onB[0].ID); i.Phase != state.Ready {

@@ -136,7 +136,7 @@ func TestScaledWorkerIsSupervisedAfterCleanExit(t *testing.T) {
 	w.release(plainWorker("v1"))
 	w.converge()
 	w.complete("worker")
-	w.must(state.Hold{Service: "worker", Count: ptr(2)})
+	w.must(state.Hold{Service: "worker", Count: new(2)})
 	w.converge()
 	w.must(state.Hold{Service: "worker"})
 	w.converge()

@@ -31,7 +31,7 @@ func (r *round) measureDemand() {
 	if spec == nil {
 		return
 	}
-	in := &poolInput{Input: poolsize.Input{Now: r.Now, Spec: *spec, Status: r.Cluster.Pool}}
+	in := &poolInput{Now: r.Now, Spec: *spec, Status: r.Cluster.Pool}
 	r.pool = in
 	d := poolsize.Demand{At: r.Now, Services: map[string]poolsize.ServiceDemand{}}
 	meter := &cpuMeter{View: &r.View, usage: map[string]float64{}}

@@ -98,10 +98,8 @@ func newPoolSimulation(ctx context.Context, s PoolScenario) *poolSimulation {
 		c.Hosts = c.Hosts.Put(h.Name, h)
 	}
 	sim := &poolSimulation{
-		poolInput: poolInput{
-			Input: poolsize.Input{Now: time.Unix(0, 0), Spec: *s.Spec.HostPool, Status: c.Pool},
-			rooms: RoomsOf(c), resumable: Rooms{}, template: newMachineRoom(c),
-		},
+		Now: time.Unix(0, 0), Spec: *s.Spec.HostPool, Status: c.Pool,
+		rooms: RoomsOf(c), resumable: Rooms{}, template: newMachineRoom(c),
 		loads: s.Loads, counts: map[string][]int{}, hostCPUs: s.Hosts[0].CPUs, step: estimateStep,
 	}
 	r := newRound(View{Cluster: c})
@@ -213,7 +211,7 @@ func (sim *poolSimulation) follow(c poolsize.Decision) {
 		sim.Total++
 		name := "machine " + strconv.Itoa(sim.out.Created)
 		sim.rooms[name] = sim.template.named(name)
-		sim.Booting = append(sim.Booting, poolsize.Machine{Machine: state.Machine{Name: name, Ordered: sim.Now}})
+		sim.Booting = append(sim.Booting, poolsize.Machine{Name: name, Ordered: sim.Now})
 	}
 	if c.Reason == poolsize.Surplus {
 		n := slices.IndexFunc(sim.Serving, func(m poolsize.Machine) bool { return m.Name == c.Host })

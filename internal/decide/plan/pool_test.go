@@ -296,7 +296,7 @@ func TestPoolBacksOffAndTriesOneMachine(t *testing.T) {
 
 func TestPoolFollowsALoweredMax(t *testing.T) {
 	w := newPoolWorld(t, state.HostPool{Max: 2, Billing: time.Hour}, elastic(poolService("web", 2, 4), 9))
-	w.must(state.Hold{Service: "web", Count: ptr(6)})
+	w.must(state.Hold{Service: "web", Count: new(6)})
 	w.run(60)
 	w.expect(plan.PoolNeeded, 2, "request no_room", "request no_room")
 	w.pool.Max = 1
@@ -355,7 +355,7 @@ func TestPoolCountsGlobalServicesAndSidecars(t *testing.T) {
 	w.run(60)
 	w.expectServing("zlogs", 3, 2)
 	w.expectServing("proxy", 7, 4)
-	w.must(state.Hold{Service: "web", Count: ptr(2)})
+	w.must(state.Hold{Service: "web", Count: new(2)})
 	w.run(120)
 	w.expect(plan.PoolAtMin, 0, "drain surplus", "drain surplus")
 }
@@ -364,9 +364,9 @@ func TestPoolIgnoresParkedInstances(t *testing.T) {
 	s := elastic(poolService("web", 2, 2), 8)
 	s.Parking = &state.Parking{For: time.Hour}
 	w := newPoolWorld(t, state.HostPool{Max: 2}, s)
-	w.must(state.Hold{Service: "web", Count: ptr(8)})
+	w.must(state.Hold{Service: "web", Count: new(8)})
 	w.run(60)
-	w.must(state.Hold{Service: "web", Count: ptr(4)})
+	w.must(state.Hold{Service: "web", Count: new(4)})
 	if w.run(10); w.phases()[state.Parked] != 4 {
 		t.Fatalf("phases = %v", w.phases())
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-var beginRebuild = state.BeginRebuild{RebuildSource: state.RebuildSource{Location: "s3://bucket"}, By: "root"}
+var beginRebuild = state.BeginRebuild{Location: "s3://bucket", By: "root"}
 
 // rebuilding returns a new cluster of two hosts whose first revision starts a rebuild.
 func rebuilding(t *testing.T, services ...state.Service) *world {
@@ -60,7 +60,7 @@ func TestRebuildRestoresAllDataBeforeAnyInstanceStarts(t *testing.T) {
 	w := rebuilding(t, backedUpIn("db", "postgres", volumeOf("db")), backedUpIn("files", state.EngineFiles, volumeOf("files")), web("v1", 1))
 	w.restores("db", "files")
 	db := w.endRecovery("db", "")
-	other := state.BeginRebuild{RebuildSource: state.RebuildSource{Location: "s3://staging"}}
+	other := state.BeginRebuild{Location: "s3://staging"}
 	if _, errs := state.Apply(w.Cluster, w.Index+1, state.Proposal{At: w.now, Commands: []state.Command{other}}); !errors.Is(errs[0], state.ErrRefused) {
 		t.Errorf("the rebuild continues from another location: %v", errs[0])
 	}
@@ -108,7 +108,7 @@ func TestFailedRestorePausesTheRebuild(t *testing.T) {
 	if _, _, err := plan.TaskHost(w.Cluster, plan.TaskOrder{Kind: state.TaskRecover, Service: "db", To: host, Empty: true}); err != nil || host == lost.Host {
 		t.Fatalf("start db empty on %s: %v", host, err)
 	}
-	w.must(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: host, RestoreOptions: state.RestoreOptions{Empty: true}})
+	w.must(state.BeginTask{Kind: state.TaskRecover, Service: "db", Host: host, Empty: true})
 	w.endRecovery("db", "")
 	w.must(state.ResumeRollout{Revision: w.Spec.Revision})
 	if w.round(); w.Rebuild.Active() || w.Instances.Len() == 0 {

@@ -33,7 +33,7 @@ func TestRecoveryHosts(t *testing.T) {
 		}},
 		{name: "shared data can start empty", service: "pool", want: []string{"c", "b"}},
 		{name: "services that share a volume stay together", service: "pool", want: []string{"b"}, change: func(w *world) {
-			w.must(state.BeginTask{Kind: state.TaskRecover, Service: "files", Host: "b", RestoreOptions: state.RestoreOptions{Empty: true}})
+			w.must(state.BeginTask{Kind: state.TaskRecover, Service: "files", Host: "b", Empty: true})
 		}},
 		{name: "a constraint names the lost host", service: "db", why: "does not meet node.hostname == a", change: func(w *world) {
 			db := w.Spec.Services["db"]

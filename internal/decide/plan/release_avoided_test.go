@@ -121,7 +121,7 @@ func TestAvoidanceAsEvidence(t *testing.T) {
 		}
 		for range 120 {
 			if v.step(); !tc.quiet {
-				v.record("web", plan.Second{At: v.now, Definition: "v1", Counts: accesslog.Counts{Requests: 5}})
+				v.record("web", plan.Second{At: v.now, Definition: "v1", Requests: 5})
 			}
 		}
 		if got, why := v.stands(revision); got != tc.want || (got == state.ReleaseFailed && !strings.Contains(why, "nginx avoids web-2")) {

@@ -109,7 +109,7 @@ func TestReserveGivesWay(t *testing.T) {
 		want int
 	}{
 		"nothing":      {want: 2},
-		"scale-out":    {cmd: state.Hold{Service: "web", Count: ptr(3)}, want: 1},
+		"scale-out":    {cmd: state.Hold{Service: "web", Count: new(3)}, want: 1},
 		"stop":         {cmd: state.StopService{Service: "web", By: "root"}},
 		"lost host":    {cmd: state.LoseHost{Name: "a"}},
 		"stall":        {cmd: state.StallRollout{Revision: 3}},

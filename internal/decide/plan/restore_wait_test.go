@@ -14,7 +14,7 @@ func duringRestore(t *testing.T, source, to string) (*world, state.Task) {
 	w := healthy(t, postgres("d1"))
 	w.must(state.BeginTask{
 		Kind: state.TaskRestore, Service: source, Host: "a", Backup: "b1", To: to, By: "root",
-		RestoreOptions: state.RestoreOptions{From: "/backups/c1/" + source, Trust: true},
+		From: "/backups/c1/" + source, Trust: true,
 	})
 	task, _ := w.Tasks.Get(source)
 	return w, task

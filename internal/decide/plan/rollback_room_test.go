@@ -50,7 +50,7 @@ func TestRollbackStopsDatabaseThatHoldsUpItsRestore(t *testing.T) {
 	w := migrated(t, shop("v2", 6)...)
 	w.release(shop("v3", 1)...)
 	w.finishRelease()
-	w.must(state.Hold{Service: "filler", Count: ptr(5)})
+	w.must(state.Hold{Service: "filler", Count: new(5)})
 	w.spin(3, time.Second)
 	w.rollBack(0, true)
 	w.spin(20, time.Minute)
@@ -67,7 +67,7 @@ func TestPausedRollbackNamesTheMemoryThatASidecarLacks(t *testing.T) {
 	good := w.Spec.Revision
 	w.release(sized("v2", 1, 1), sidecar("p2", 1), filler())
 	w.runPairs()
-	w.must(state.Hold{Service: "filler", Count: ptr(5)})
+	w.must(state.Hold{Service: "filler", Count: new(5)})
 	w.runPairs()
 	w.rollBack(good, false)
 	w.runPairsFor(300)

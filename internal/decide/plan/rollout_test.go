@@ -447,7 +447,7 @@ func TestReleaseWithoutRoomNeedsItsMinimumOnHostsWithDocker(t *testing.T) {
 		w := newWorld(t)
 		w.must(state.RegisterHost{Name: "b", Address: "10.0.0.2", CPUs: 4, Memory: 8 << 30, Format: state.Format})
 		w.release(s)
-		w.must(state.Hold{Service: "web", Count: ptr(3)})
+		w.must(state.Hold{Service: "web", Count: new(3)})
 		w.round()
 		w.ready()
 		w.now = w.now.Add(state.DefaultMonitor)

@@ -95,7 +95,7 @@ func TestOtherServiceDoesNotTakeTheRoom(t *testing.T) {
 	other := sized("v1", 1, 2)
 	other.Name = "api"
 	w := migrated(t, other, sized("v1", 3, 2))
-	w.must(state.Hold{Service: "api", Count: ptr(4)})
+	w.must(state.Hold{Service: "api", Count: new(4)})
 	w.release(other, sized("v2", 3, 2))
 	w.finishWith(2)
 	w.wantRunning("web", "v2:3")

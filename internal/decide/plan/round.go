@@ -171,13 +171,11 @@ type round struct {
 
 func newRound(v View) *round {
 	d := &draft{
-		View: v,
-		Result: Result{
-			Decisions: map[string]autoscale.Decision{},
-			Records:   map[string]autoscale.Record{},
-			Pending:   map[string]string{},
-			Verdicts:  map[string]Verdict{},
-		},
+		View:      v,
+		Decisions: map[string]autoscale.Decision{},
+		Records:   map[string]autoscale.Record{},
+		Pending:   map[string]string{},
+		Verdicts:  map[string]Verdict{},
 	}
 	return &round{
 		draft: d, moving: map[string]string{}, panics: map[string]bool{}, relieved: map[string]bool{}, fits: map[[2]string]bool{},

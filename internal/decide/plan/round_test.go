@@ -152,7 +152,7 @@ func TestMissingInstancesArePlacedInTheLowestFreeSlots(t *testing.T) {
 	w.wants(w.round(), "place web-3 v1 on a")
 	w.gone()
 	w.ready()
-	w.must(state.Hold{Service: "web", Count: ptr(3)})
+	w.must(state.Hold{Service: "web", Count: new(3)})
 	w.wants(w.round(), "place web-1 v1 on a")
 }
 
@@ -161,11 +161,11 @@ func TestTooManyInstancesDrainTheYoungestFirst(t *testing.T) {
 	w.round()
 	w.ready()
 	w.now = w.now.Add(time.Minute)
-	w.must(state.Hold{Service: "web", Count: ptr(5)})
+	w.must(state.Hold{Service: "web", Count: new(5)})
 	w.round()
 	w.must(state.Observe{ID: fmt.Sprintf("web-4.%d", w.Index), Phase: state.Ready})
 	// web-5 is not serving yet, so it goes first, followed by the youngest.
-	w.must(state.Hold{Service: "web", Count: ptr(2)})
+	w.must(state.Hold{Service: "web", Count: new(2)})
 	w.wants(w.round(), "drain web-5 v1", "drain web-4 v1", "drain web-3 v1")
 	w.wants(w.round())
 }
@@ -261,7 +261,8 @@ func TestMemoryIsNotOvercommitted(t *testing.T) {
 		"pending web: no suitable host: a has 2048 MiB of free memory but needs 3072 MiB")
 }
 
-func ptr(n int) *int { return &n }
+//go:fix inline
+func ptr(n int) *int { return new(n) }
 
 // TestRoundsKeepTheServiceUp drives a service through edits, failures, holds
 // and host events in random order. After every step it checks that the planner
@@ -357,7 +358,7 @@ func (w *world) disturb(t *rapid.T) {
 		s.Update.OnFailure = rapid.SampledFrom([]state.OnFailure{"", state.OnFailureContinue}).Draw(t, "on failure")
 		w.release(s)
 	case kind == 1:
-		try(state.Hold{Service: "web", Count: ptr(rapid.IntRange(0, 6).Draw(t, "hold"))})
+		try(state.Hold{Service: "web", Count: new(rapid.IntRange(0, 6).Draw(t, "hold"))})
 	case kind == 2:
 		w.now = w.now.Add(time.Duration(rapid.IntRange(0, 90).Draw(t, "seconds")) * time.Second)
 	case len(ids) == 0:

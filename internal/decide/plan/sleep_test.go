@@ -173,7 +173,7 @@ func TestOperationsWakeAService(t *testing.T) {
 		"a canary":                  {state.StartCanary{Spec: canary, Base: 2, Share: 0.1, By: "ann"}},
 		"a restart by ann":          {state.RestartService{Service: "web", By: "ann"}},
 		"a start by ann":            {state.StartService{Service: "web", By: "ann"}},
-		"manual scaling":            {state.Hold{Service: "web", Count: ptr(1)}},
+		"manual scaling":            {state.Hold{Service: "web", Count: new(1)}},
 	} {
 		for _, cmd := range cmds {
 			w.Cluster = asleep

@@ -61,7 +61,7 @@ func TestStatelessDependencyIsUpdatedFirst(t *testing.T) {
 	w.wants(w.round(), "place api-2 v2 on a", "pending web: waiting for api to be updated first")
 	// A missing instance does not wait, and does not lift the wait of the others.
 	repair := *w.world
-	repair.must(state.Hold{Service: "web", Count: ptr(2)})
+	repair.must(state.Hold{Service: "web", Count: new(2)})
 	repair.wants(repair.round(), "place web-2 v1 on a", "pending web: waiting for api to be updated first")
 	w.ready()
 	w.wants(w.round(), "drain api-1 v1", "pending web: waiting for api to be updated first")

@@ -84,7 +84,7 @@ func refreshed(t *testing.T, volume string, onlyAdds bool, images ...texts) text
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := session{Request: Request{Roots: []Root{{Dir: volume}}, Stage: "test"}, in: io.MultiReader(bytes.NewReader(plan), images[0].archive(t))}
+	s := session{Roots: []Root{{Dir: volume}}, Stage: "test", in: io.MultiReader(bytes.NewReader(plan), images[0].archive(t))}
 	if _, err := s.refresh(); err != nil {
 		t.Fatal(err)
 	}

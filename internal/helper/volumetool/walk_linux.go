@@ -223,10 +223,8 @@ func openAt(dir int, base string, flags int) (*os.File, error) {
 
 func fileOf(name string, st *unix.Stat_t) *file {
 	return &file{
-		entry: entry{
-			Name: name, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Size: st.Size, Modified: time.Unix(st.Mtim.Unix()),
-			Inode: inode{uint64(st.Dev), st.Ino}, Links: uint64(st.Nlink),
-		},
+		Name: name, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Size: st.Size, Modified: time.Unix(st.Mtim.Unix()),
+		Inode: inode{uint64(st.Dev), st.Ino}, Links: uint64(st.Nlink),
 		changed: time.Unix(st.Ctim.Unix()),
 	}
 }

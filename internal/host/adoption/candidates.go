@@ -137,8 +137,8 @@ func (a *Candidates) candidate(ctx context.Context, c state.Cluster, h state.Hos
 	s, ok := c.Spec.Services[service]
 	if !ok {
 		return state.Candidate{
-			Adoptee: state.Adoptee{Service: service, Host: h.Name, Container: f.ID, Name: f.Name},
-			Image:   f.Image, Cannot: fmt.Sprintf("the compose file has no service %q", service),
+			Service: service, Host: h.Name, Container: f.ID, Name: f.Name,
+			Image: f.Image, Cannot: fmt.Sprintf("the compose file has no service %q", service),
 		}, nil
 	}
 	k := Judge(c, h, s, f)

@@ -54,7 +54,7 @@ type Settings struct {
 // would adopt it, the address at which nginx can reach it, and what prevents
 // adoption.
 func Judge(c state.Cluster, h state.Host, s state.Service, f Foreign) state.Candidate {
-	k := state.Candidate{Adoptee: state.Adoptee{Service: s.Name, Host: h.Name, Container: f.ID, Name: f.Name, Restart: f.Restart}, Image: f.Image}
+	k := state.Candidate{Service: s.Name, Host: h.Name, Container: f.ID, Name: f.Name, Restart: f.Restart, Image: f.Image}
 	k.Cannot = obstacle(c, h, s, f)
 	if s.Ingress != nil {
 		address, why := ingressAddress(h, c.Hosts.Len() > 1, s.Ingress.Port, f)

@@ -119,7 +119,7 @@ func checkMinority(t *testing.T, groups ...string) func(when, want string, chang
 		c := s.Build()
 		cfg, _ := Sites(c, nil, "", s.Time)
 		for _, group := range groups {
-			for _, host := range strings.Split(group, "") {
+			for host := range strings.SplitSeq(group, "") {
 				var unreachable []string
 				for other, addresses := range withGateways(routedElsewhere(c, host), c, host) {
 					if !strings.Contains(group, other) {

@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"testing"
 	"time"
@@ -95,9 +96,7 @@ func TestACanaryGetsItsShare(t *testing.T) {
 		}
 		next := h.Spec
 		next.Services = map[string]state.Service{}
-		for name, s := range h.Spec.Services {
-			next.Services[name] = s
-		}
+		maps.Copy(next.Services, h.Spec.Services)
 		web := next.Services["web"]
 		web.Hash, web.Container.Image = "w2", "web:2"
 		next.Services["web"], next.Hash = web, "next"

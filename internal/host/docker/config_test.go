@@ -19,7 +19,8 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 // full returns a launch that uses every field of a definition.
 func full() agent.Launch {
@@ -28,7 +29,7 @@ func full() agent.Launch {
 		ContainerPort: 4000, HostIP: "10.0.0.5", HostPort: 4017,
 		Spec: state.Container{
 			Image: "acme/backend:1.4", Command: []string{"run"}, Entrypoint: []string{"/app"},
-			Environment: []string{"A=1"}, User: "10:10", WorkingDir: "/srv", ReadOnly: true, Init: ptr(true),
+			Environment: []string{"A=1"}, User: "10:10", WorkingDir: "/srv", ReadOnly: true, Init: new(true),
 			Tmpfs: map[string]string{"/run": "size=1m"}, CapAdd: []string{"NET_BIND_SERVICE"}, CapDrop: []string{"ALL"},
 			SecurityOpt: []string{"no-new-privileges:true", "apparmor=unconfined", "seccomp=unconfined"},
 			Ulimits:     []state.Ulimit{{Name: "nofile", Soft: 10, Hard: 20}},
@@ -60,7 +61,7 @@ func TestEveryFieldOfADefinitionReachesTheEngine(t *testing.T) {
 	want := creation{
 		config: &container.Config{
 			Image: "acme/backend:1.4", Cmd: []string{"run"}, Entrypoint: []string{"/app"}, Env: []string{"A=1"},
-			User: "10:10", WorkingDir: "/srv", StopSignal: "SIGQUIT", StopTimeout: ptr(2),
+			User: "10:10", WorkingDir: "/srv", StopSignal: "SIGQUIT", StopTimeout: new(2),
 			Labels: map[string]string{"team": "a", LabelCluster: "c1", LabelService: "web", LabelInstance: "web-1.7",
 				LabelRevision: "r9", LabelPort: "4000"},
 			Healthcheck: &container.HealthConfig{Test: []string{"CMD", "/app", "check"}, Interval: time.Second,
@@ -73,7 +74,7 @@ func TestEveryFieldOfADefinitionReachesTheEngine(t *testing.T) {
 				"4000/tcp": {{HostIP: "10.0.0.5", HostPort: "4017"}, {HostIP: "127.0.0.1", HostPort: "9000"}},
 				"53/udp":   {{HostPort: "53"}},
 			},
-			NetworkMode: "shop_default", ReadonlyRootfs: true, Init: ptr(true), Tmpfs: map[string]string{"/run": "size=1m"},
+			NetworkMode: "shop_default", ReadonlyRootfs: true, Init: new(true), Tmpfs: map[string]string{"/run": "size=1m"},
 			CapAdd: []string{"NET_BIND_SERVICE"}, CapDrop: []string{"ALL"}, ExtraHosts: []string{"db:10.0.0.9"},
 			SecurityOpt: []string{"no-new-privileges:true", "apparmor=unconfined", "seccomp=unconfined"},
 			LogConfig:   container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "1m"}},
@@ -84,8 +85,8 @@ func TestEveryFieldOfADefinitionReachesTheEngine(t *testing.T) {
 				{Type: "bind", Source: "/etc/acme", Target: "/etc/acme", ReadOnly: true, BindOptions: &mount.BindOptions{Propagation: "rslave"}},
 				{Type: "tmpfs", Target: "/cache", TmpfsOptions: &mount.TmpfsOptions{SizeBytes: 1 << 20, Mode: 0o700}},
 			},
-			Resources: container.Resources{NanoCPUs: 1_500_000_000, CPUShares: 2728, Memory: 1 << 30, MemoryReservation: 1 << 29,
-				PidsLimit: ptr(int64(100)), Ulimits: []*container.Ulimit{{Name: "nofile", Soft: 10, Hard: 20}}},
+			NanoCPUs: 1_500_000_000, CPUShares: 2728, Memory: 1 << 30, MemoryReservation: 1 << 29,
+			PidsLimit: new(int64(100)), Ulimits: []*container.Ulimit{{Name: "nofile", Soft: 10, Hard: 20}},
 		},
 		network: &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{"shop_default": {Aliases: []string{"web", "tasks.web"}}}},
 		more:    []state.Attachment{{Network: "shop_db"}},

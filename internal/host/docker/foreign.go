@@ -42,7 +42,7 @@ func (e *Engine) Project(ctx context.Context, project string) ([]adoption.Found,
 			continue
 		}
 		all = append(all, adoption.Found{
-			Foreign: state.Foreign{Container: c.ID, Name: nameOf(c), Service: c.Labels[composeService]},
+			Container: c.ID, Name: nameOf(c), Service: c.Labels[composeService],
 			Running: alive(c),
 		})
 	}

@@ -60,7 +60,7 @@ func TestProjectListsComposeContainers(t *testing.T) {
 		PortBindings:  nat.PortMap{"80/tcp": {{HostIP: "127.0.0.1", HostPort: port}}},
 	})
 	found, err := e.Project(t.Context(), project)
-	want := adoption.Found{Foreign: state.Foreign{Container: id, Name: project + "_web_1", Service: "web"}, Running: true}
+	want := adoption.Found{Container: id, Name: project + "_web_1", Service: "web", Running: true}
 	if err != nil || len(found) != 1 || found[0] != want {
 		t.Fatalf("found %+v, %v; want %+v", found, err, want)
 	}

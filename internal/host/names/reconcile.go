@@ -207,7 +207,7 @@ func (n *Names) list(ctx context.Context) (stopped []Balancer, err error) {
 	found := map[string]*balancer{}
 	var broken []Balancer
 	for _, k := range there {
-		b := cmp.Or(n.balancers[k.Definition], &balancer{Balancer: k.Balancer, status: status{wanted: true}})
+		b := cmp.Or(n.balancers[k.Definition], &balancer{Balancer: k.Balancer, wanted: true})
 		switch {
 		case !k.Running:
 			stopped = append(stopped, k.Balancer)
@@ -297,7 +297,7 @@ func (n *Names) start(ctx context.Context, d Balancer) error {
 	if err := n.Engine.Start(ctx, d); err != nil {
 		return err
 	}
-	b := &balancer{Balancer: d, status: status{wanted: true}}
+	b := &balancer{Balancer: d, wanted: true}
 	for end := time.Now().Add(responseTimeout); ; {
 		err := n.route(ctx, b)
 		if err == nil {

@@ -166,8 +166,8 @@ func (r *DirectRoutes) find(ctx context.Context, k agent.Container) error {
 		return time.Since(old.usedAt) > retention && !r.Network.Exists(old.DirectRoute)
 	})
 	r.byAddress[address] = route{
-		DirectRoute: lbconfig.DirectRoute{Published: k.Address, Address: address, PID: k.PID, Interface: name},
-		container:   k.ID, started: k.StartedAt, usedAt: time.Now(),
+		Published: k.Address, Address: address, PID: k.PID, Interface: name,
+		container: k.ID, started: k.StartedAt, usedAt: time.Now(),
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func shop(t *testing.T) *balance.Nginx {
 	c := state.New()
 	c.Spec.Services = map[string]state.Service{
 		"shop": {Name: "shop", Ingress: &lbconfig.Ingress{Hosts: []string{"shop.example.com"}}},
-		"cart": {Name: "cart", Ingress: &lbconfig.Ingress{Hosts: []string{"shop.example.com"}, Part: lbconfig.Part{Paths: []string{"/cart"}}}},
+		"cart": {Name: "cart", Ingress: &lbconfig.Ingress{Hosts: []string{"shop.example.com"}, Paths: []string{"/cart"}}},
 		"db":   {Name: "db"},
 	}
 	c.Instances = c.Instances.Put("cart-1.7", state.Instance{ID: "cart-1.7", Name: "cart-1", Service: "cart", Address: "10.0.0.1:4000", PlacedAt: noon})

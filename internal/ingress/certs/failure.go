@@ -57,8 +57,7 @@ func asFailure(err error) error {
 		return nil
 	}
 	f := &Failure{Detail: err.Error(), err: err}
-	var p acme.Problem
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[acme.Problem](err); ok {
 		f.Detail = problemText(p)
 		f.Limited = p.Status == http.StatusTooManyRequests || p.Type == acme.ProblemTypeRateLimited
 		if f.Limited {
@@ -101,11 +100,12 @@ func retryTime(detail string) time.Time {
 }
 
 func problemText(p acme.Problem) string {
-	text := strings.TrimPrefix(p.Type, "urn:ietf:params:acme:error:") + ": " + p.Detail
+	var text strings.Builder
+	text.WriteString(strings.TrimPrefix(p.Type, "urn:ietf:params:acme:error:") + ": " + p.Detail)
 	for _, s := range p.Subproblems {
-		text += "; " + s.Detail
+		text.WriteString("; " + s.Detail)
 	}
-	return text
+	return text.String()
 }
 
 // rootText returns the text of a connection error without certmagic's wrapping.

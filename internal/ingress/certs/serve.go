@@ -184,9 +184,7 @@ func (k *Certifier) Problems() map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	out := make(map[string]string, len(k.problems))
-	for host, why := range k.problems {
-		out[host] = why
-	}
+	maps.Copy(out, k.problems)
 	if why := k.serving.Problem(); why != "" && k.DomainsOffline() == "" {
 		out["a customer's domain"] = why
 	}

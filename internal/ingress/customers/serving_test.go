@@ -175,14 +175,14 @@ func TestListIsHidden(t *testing.T) {
 		"app.test": {nil, h.sni("app.test")}, "shop.test": {nil, h.sni("shop.test")}, "side.test": {nil},
 	} {
 		for _, c := range clients {
-			for _, path := range strings.Fields(`/internal/domains /internal/domains?a /internal/domains/ /internal/domains/a
+			for path := range strings.FieldsSeq(`/internal/domains /internal/domains?a /internal/domains/ /internal/domains/a
 				/INTERNAL/Domains /%69nternal%2fdomain%73 //internal///domains /a/../internal/./domains /a/%2e%2e/internal/domains
 				/internal/domains;a /internal;a=b/domains /;a/internal/domains /a/..;/internal/domains /internal/domains.json
 				/internal/domains%20 /internal\domains /internal%5Cdomains /%2569nternal/%2564omains /internal/domains/../a
 				/internal/domains.%2f..%2fa /a%2fb/../internal/domains /internal/a//../../%44omains /api/../internal/domains`) {
 				h.expect(h.get(c, name, path, "X-Forwarded-Proto: https"), "404 not found\n")
 			}
-			for _, path := range strings.Fields(`/internal /internal/domains-old /settings/domains /settings/domains;a /a?/internal/../domains`) {
+			for path := range strings.FieldsSeq(`/internal /internal/domains-old /settings/domains /settings/domains;a /a?/internal/../domains`) {
 				if r := h.get(c, name, path, "X-Forwarded-Proto: https"); r.StatusCode != 200 {
 					t.Errorf("%s%s: %s", name, path, r.text)
 				}

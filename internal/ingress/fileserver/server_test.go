@@ -100,9 +100,9 @@ func startCluster(t *testing.T, m state.Mount, dir, volume string) (home, other,
 	scene := statetest.New()
 	scene.Web.OneHost, scene.Web.Container.Mounts = true, []state.Mount{m}
 	scene.Home = state.Home{Service: "web", Host: "a"}
-	scene.Web.Ingress = &lbconfig.Ingress{Hosts: []string{"_"}, Port: 80, Own: lbconfig.Own{Files: []lbconfig.Files{
+	scene.Web.Ingress = &lbconfig.Ingress{Hosts: []string{"_"}, Port: 80, Files: []lbconfig.Files{
 		{Path: "/media/", Dir: dir, MaxAge: time.Hour}, {Path: "/app/", Dir: dir, Fallback: "docs/index.html"},
-	}}}
+	}}
 	cluster := &fixed{}
 	server := func(host, volume string) *fileserver.Server {
 		return &fileserver.Server{

@@ -36,7 +36,7 @@ func TestVisit(t *testing.T) {
 	}{
 		{lbconfig.Ingress{Hosts: []string{"shop.test"}}, plan.Visit{Path: "/", Status: 200}},
 		{lbconfig.Ingress{Hosts: []string{"_"}}, plan.Visit{Path: "/", Status: 500}},
-		{lbconfig.Ingress{Hosts: []string{"shop.test"}, Part: lbconfig.Part{Paths: []string{"/api/"}}}, plan.Visit{Path: "/api/", Status: 200}},
+		{lbconfig.Ingress{Hosts: []string{"shop.test"}, Paths: []string{"/api/"}}, plan.Visit{Path: "/api/", Status: 200}},
 		{lbconfig.Ingress{Hosts: []string{"login.test"}}, plan.Visit{Path: "/", Status: 302}},
 		{lbconfig.Ingress{Hosts: []string{"secure.test"}}, plan.Visit{Path: "/", Status: 301}},
 		{lbconfig.Ingress{Hosts: []string{"secure.test"}, TLS: lbconfig.TLSAuto}, plan.Visit{Path: "/", Status: 301, Loops: true}},

@@ -41,9 +41,8 @@ func withDNS(t *testing.T, records ...string) *world {
 	t.Parallel()
 	w := newWorld(t)
 	w.dns = testenv.StartNameServer(t, "127.0.0.1", records...)
-	w.configure(&state.PublicAddress{Names: []string{"example.test", "www.example.test"}, TTL: time.Minute, DNSProvider: state.DNSProvider{
-		RFC2136: &state.RFC2136{Server: w.dns.Address, Zone: "example.test", KeyName: "svd", Algorithm: "hmac-sha256", KeyFile: w.dns.KeyFile},
-	}})
+	w.configure(&state.PublicAddress{Names: []string{"example.test", "www.example.test"}, TTL: time.Minute,
+		RFC2136: &state.RFC2136{Server: w.dns.Address, Zone: "example.test", KeyName: "svd", Algorithm: "hmac-sha256", KeyFile: w.dns.KeyFile}})
 	return w
 }
 
@@ -63,7 +62,7 @@ func (w *world) configure(a *state.PublicAddress) {
 
 // elect replaces the leader with one that remembers nothing.
 func (w *world) elect() {
-	w.term = &term{Publisher: Publisher{Log: w.cluster, Logger: slog.New(slog.DiscardHandler)}}
+	w.term = &term{Log: w.cluster, Logger: slog.New(slog.DiscardHandler)}
 }
 
 func (w *world) view() problems.View {

@@ -244,11 +244,10 @@ func (p pairWorker) step(ctx context.Context, c state.Cluster, pair state.Pair) 
 
 func (k *dataContainer) observe() failover.Server {
 	pg, s := k.postgres(), k.server
-	out := failover.Server{Instance: k.launch.Instance, Status: postgres.Status{
+	out := failover.Server{Instance: k.launch.Instance,
 		Version: 160000, System: pg.system, User: "postgres", Directory: postgresDirectory,
 		Commit: "on", MaxWAL: 1 << 30, Recovery: pg.standby, Position: pg.wal.position, Replayed: pg.wal.position,
-		WaitsFor: pg.waitsFor, Attached: pg.attached, Receiving: pg.attached, Sessions: []string{s.keeper}, Checkpoint: 1,
-	}}
+		WaitsFor: pg.waitsFor, Attached: pg.attached, Receiving: pg.attached, Sessions: []string{s.keeper}, Checkpoint: 1}
 	for _, name := range pg.slots {
 		out.Slots = append(out.Slots, postgres.Slot{Name: name})
 	}

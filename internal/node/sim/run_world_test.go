@@ -129,8 +129,8 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 	w := &world{
 		scenario: sc, latest: state.New(), machines: map[*simHost]*machine{}, written: map[string]composeKeys{},
 		definitions: map[[2]string]state.Service{}, boxes: map[string]*box{}, reached: map[string]bool{},
-		clients: clients{rate: sc.rate, noise: rand.New(rand.NewPCG(sc.seed, 2)), overloaded: map[string]time.Time{}},
-		past:    newPast(), duties: duties{open: map[string]time.Time{}},
+		rate: sc.rate, noise: rand.New(rand.NewPCG(sc.seed, 2)), overloaded: map[string]time.Time{},
+		past: newPast(), open: map[string]time.Time{},
 	}
 	w.sim = newSim(t, simConfig{seed: sc.seed, hosts: len(sc.hosts), world: w})
 	for n, h := range w.hosts {
@@ -176,7 +176,7 @@ func (w *world) run() {
 	defer cancel()
 	w.await(time.Minute, func() bool { return w.state().Hosts.Len() == len(w.hosts) })
 	if w.scenario.rebuilt {
-		w.command(state.BeginRebuild{RebuildSource: state.RebuildSource{Location: "s3://backups/sim"}})
+		w.command(state.BeginRebuild{Location: "s3://backups/sim"})
 	}
 	w.hosts[0].write(first)
 	w.await(time.Minute, func() bool { return w.state().Spec.Revision > 0 })

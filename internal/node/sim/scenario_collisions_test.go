@@ -144,7 +144,7 @@ func intrusions() []intrusion {
 	// A host is lost after ten seconds, and health checks fail after thirty.
 	const brief, long = 8 * time.Second, 45 * time.Second
 	one := func(action string, n int, lasts time.Duration) intrusion {
-		return intrusion{step: step{action: action, n: n, lasts: lasts}}
+		return intrusion{action: action, n: n, lasts: lasts}
 	}
 	three := func(action string, lasts time.Duration) intrusion {
 		return intrusion{step{action: action, lasts: lasts}, true}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -234,9 +235,7 @@ func (g *generator) nextEdit() composeKeys {
 	for wanted, tries := g.intn(3), 0; wanted > 0 && tries < 40; tries++ {
 		if f := pick(g, g.enabled...); f.edit != nil {
 			part := f.edit(g)
-			for path, value := range part {
-				edit[path] = value
-			}
+			maps.Copy(edit, part)
 			wanted -= min(1, len(part))
 		}
 	}

@@ -117,9 +117,7 @@ func (k composeKeys) with(edit composeKeys) composeKeys {
 			next = next.without(deleted)
 		}
 	}
-	for path, value := range edit {
-		next[path] = value
-	}
+	maps.Copy(next, edit)
 	names := next.services()
 	maps.DeleteFunc(next, func(path, value string) bool {
 		name, key := splitServicePath(path)

@@ -102,13 +102,13 @@ func TestReadsWhatACommandPrints(t *testing.T) {
 		want float64
 		err  string
 	}{
-		{printing: printing{stdout: " 42\n", stderr: "a warning"}, want: 42},
-		{printing: printing{stdout: "1e3"}, want: 1000},
-		{printing: printing{stdout: "(integer) 42\n"}, err: `llen did not print one number: «(integer) 42»`},
+		{stdout: " 42\n", stderr: "a warning", want: 42},
+		{stdout: "1e3", want: 1000},
+		{stdout: "(integer) 42\n", err: `llen did not print one number: «(integer) 42»`},
 		{printing: printing{}, err: `llen did not print one number: «»`},
-		{printing: printing{stdout: "NaN"}, err: "llen printed NaN, expected a number of at least 0"},
-		{printing: printing{stdout: strings.Repeat("9", 1<<20)}, err: "llen printed"},
-		{printing: printing{stderr: "no such key\nand more", code: 3}, err: "llen exited with code 3: «no such key and more»"},
+		{stdout: "NaN", err: "llen printed NaN, expected a number of at least 0"},
+		{stdout: strings.Repeat("9", 1<<20), err: "llen printed"},
+		{stderr: "no such key\nand more", code: 3, err: "llen exited with code 3: «no such key and more»"},
 		{printing: printing{err: gone}, err: gone.Error()},
 	} {
 		got, err := runCommand(t.Context(), tc.printing, "c", []string{"llen"})

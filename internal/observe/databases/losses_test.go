@@ -67,8 +67,8 @@ func TestDrainGetsACurrentCheckOfLosses(t *testing.T) {
 		w := NewWatcher(Options{
 			Cluster: db, Containers: db, Addresses: func() map[string]string { return nil }, Log: slog.New(slog.DiscardHandler), Propose: db.propose,
 		})
-		primary := server{container: "db", options: dump.Options{Engine: "postgres"}, paired: true, role: state.RoleServing}
-		primary.Name = "db"
+		primary := server{container: "db", options: dump.Options{Engine: "postgres"}, paired: true, role: state.RoleServing,
+			Name: "db"}
 		go w.watch(t.Context(), "db-1", primary)
 
 		time.Sleep(10*lossInterval + time.Second)

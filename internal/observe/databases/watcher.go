@@ -140,7 +140,7 @@ func (w *Watcher) servers(c state.Cluster) map[string]server {
 		o := dump.Options{Engine: s.Database.Engine, Port: s.Database.Port, Command: slices.Concat(s.Container.Entrypoint, s.Container.Command)}
 		_, paired := c.Pairs.Get(i.Service)
 		all[i.ID] = server{
-			Database:  exchange.Database{Name: i.Service, Instance: i.Name, Engine: o.Engine, Host: w.Host},
+			Name: i.Service, Instance: i.Name, Engine: o.Engine, Host: w.Host,
 			container: i.Container, options: o, paired: paired, role: i.Role,
 		}
 	}
@@ -150,7 +150,7 @@ func (w *Watcher) servers(c state.Cluster) map[string]server {
 		}
 		o := dump.Options{Engine: d.Backup.Engine, Database: d.Backup.Database}
 		all["outside "+d.Name] = server{
-			Database: exchange.Database{Name: d.Name, Engine: o.Engine, Host: w.Host}, options: o,
+			Name: d.Name, Engine: o.Engine, Host: w.Host, options: o,
 			outside: dump.Outside{Address: d.Address, User: d.Login.User, File: d.Login.Credentials},
 		}
 	}

@@ -67,8 +67,7 @@ func (f *failure) Misconfigured() bool {
 // classify assigns a kind to a network error. The kind is otherwise, unless err
 // is a timeout or already has a kind.
 func classify(ctx context.Context, doing string, err, otherwise error) error {
-	var known *failure
-	if errors.As(err, &known) {
+	if _, ok := errors.AsType[*failure](err); ok {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {

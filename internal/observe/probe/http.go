@@ -61,8 +61,7 @@ func (p *Prober) askHTTP(ctx context.Context, c Check) (Result, error) {
 	if err != nil {
 		kind := kindOf(err)
 		// Unwrap the client's error, which repeats the method and the address.
-		var asked *url.Error
-		if errors.As(err, &asked) {
+		if asked, ok := errors.AsType[*url.Error](err); ok {
 			err = asked.Err
 		}
 		return Result{}, classify(ctx, doing, err, kind)

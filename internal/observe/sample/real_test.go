@@ -85,7 +85,7 @@ func TestALiveUpdateAndARestart(t *testing.T) {
 	for before.MemoryBytes < 20<<20 {
 		before = settled(t, s, targetOf(c))
 	}
-	_, err = e.Docker.ContainerUpdate(t.Context(), c.ID, container.UpdateConfig{Resources: container.Resources{Memory: 64 << 20, MemorySwap: 64 << 20}})
+	_, err = e.Docker.ContainerUpdate(t.Context(), c.ID, container.UpdateConfig{Memory: 64 << 20, MemorySwap: 64 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ func (k *Collector) record(c state.Cluster, s state.Service, f autoscale.Frame) 
 	}
 	if known.Revision != s.Hash {
 		known.Estimate.Inherited = true
-		known = learned{Capacity: state.Capacity{Estimate: known.Estimate, Revision: s.Hash}, since: f.At, own: known.own}
+		known = learned{Estimate: known.Estimate, Revision: s.Hash, since: f.At, own: known.own}
 	}
 	if s.Ingress != nil {
 		known.own.Mark(*s.Autoscale, &f)

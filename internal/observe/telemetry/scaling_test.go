@@ -87,7 +87,7 @@ func (r *scalingRig) scale(service string) state.Scale {
 
 func TestCapacitySurvivesElectionsAndDeploys(t *testing.T) {
 	r := newScalingRig(t)
-	r.k.learned["web"] = learned{Capacity: state.Capacity{Estimate: autoscale.Estimate{Cores: 0.3}, Revision: "1"}}
+	r.k.learned["web"] = learned{Estimate: autoscale.Estimate{Cores: 0.3}, Revision: "1"}
 	r.run(1, 0.1)
 	r.k.Reset()
 	if got := r.run(1, 0.1).Records["web"].Input.UsableCores; got != 0.3 {

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"maps"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/decide/plan"
@@ -60,9 +61,7 @@ func (t *recentTraffic) look(c state.Cluster, now time.Time) (map[string]accessl
 		}
 	}
 	trials := make(map[string]plan.Trial, len(t.trials))
-	for name, trial := range t.trials {
-		trials[name] = trial
-	}
+	maps.Copy(trials, t.trials)
 	return sums, trials
 }
 

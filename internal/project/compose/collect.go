@@ -37,7 +37,7 @@ func Collect(ctx context.Context, file string, data []byte, opts Options) (c Col
 	if err != nil {
 		return c, fmt.Errorf("find the project directory: %w", err)
 	}
-	g := Gathering{Options: Options{Environ: opts.Environ, Dir: clientRoot + dir, FS: clientFS{os.DirFS("/")}}}
+	g := Gathering{Environ: opts.Environ, Dir: clientRoot + dir, FS: clientFS{os.DirFS("/")}}
 	g.Side = opts.Side
 	g.KeepDotEnv = opts.KeepDotEnv
 	if opts.DotEnv != "" {

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -26,18 +27,18 @@ func rejected(t *testing.T, text string) []*Error {
 // withKey returns a compose file that sets the key at a path of Keys.
 func withKey(path, value string) string {
 	parts := strings.Split(path, ".")
-	for i := len(parts) - 1; i >= 0; i-- {
+	for i, part := range slices.Backward(parts) {
 		switch {
-		case parts[i] == "[]":
+		case part == "[]":
 			value = "[" + value + "]"
-		case strings.HasSuffix(parts[i], "[]"):
-			value = fmt.Sprintf("{%s: [%s]}", strings.TrimSuffix(parts[i], "[]"), value)
-		case i == 2 && parts[0] == "services" && parts[i] != "image":
-			value = fmt.Sprintf("{image: app, %s: %s}", parts[i], value)
+		case strings.HasSuffix(part, "[]"):
+			value = fmt.Sprintf("{%s: [%s]}", strings.TrimSuffix(part, "[]"), value)
+		case i == 2 && parts[0] == "services" && part != "image":
+			value = fmt.Sprintf("{image: app, %s: %s}", part, value)
 		case i == 0 && parts[0] != "services":
-			value = fmt.Sprintf("{services: {web: {image: app}}, %s: %s}", parts[i], value)
+			value = fmt.Sprintf("{services: {web: {image: app}}, %s: %s}", part, value)
 		default:
-			value = fmt.Sprintf("{%s: %s}", strings.ReplaceAll(parts[i], "NAME", "web"), value)
+			value = fmt.Sprintf("{%s: %s}", strings.ReplaceAll(part, "NAME", "web"), value)
 		}
 	}
 	return value

@@ -113,7 +113,7 @@ func (g *gatherer) carryDirectory(at place, root string) bool {
 		g.mounted(name)
 	}
 	for _, name := range t.dirs {
-		d := state.InputFile{BundleFile: state.BundleFile{Name: g.nameOf(name)}, Kind: state.InputMount, ID: g.dirs[name].ID}
+		d := state.InputFile{Name: g.nameOf(name), Kind: state.InputMount, ID: g.dirs[name].ID}
 		if d.Mode, d.UID, d.GID = g.permissions(name); d.Mode&0o005 == 0o005 {
 			d.Mode = 0o755
 			d.UID = 0

@@ -200,7 +200,7 @@ func (g *gatherer) nameOf(name string) string {
 func (g *gatherer) inProject(name string) bool { return isIn(g.dir, name) }
 
 func (g *gatherer) store(name string, data []byte) {
-	f := state.InputFile{BundleFile: state.BundleFile{Name: g.nameOf(name), Data: data}, ID: g.identify(data)}
+	f := state.InputFile{Name: g.nameOf(name), Data: data, ID: g.identify(data)}
 	if f.Writable = g.writer(name, false) != ""; f.Writable {
 		f.Mode, f.UID, f.GID = g.permissions(name)
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -193,10 +194,8 @@ func oneOf(words ...string) shape {
 		if !isScalar(r, p, v, want) {
 			return
 		}
-		for _, w := range words {
-			if v.text == w {
-				return
-			}
+		if slices.Contains(words, v.text) {
+			return
 		}
 		r.at(p, v, v.written(), want)
 	}

@@ -232,7 +232,7 @@ func unknownOption(text string) bool {
 	}
 	known := []string{"ro", "rw", "nocopy", "private", "rprivate", "shared", "rshared", "slave", "rslave",
 		"z", "Z", "cached", "delegated", "consistent"}
-	for _, option := range strings.Split(parts[len(parts)-1], ",") {
+	for option := range strings.SplitSeq(parts[len(parts)-1], ",") {
 		if !slices.Contains(known, option) {
 			return true
 		}

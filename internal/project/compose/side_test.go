@@ -13,7 +13,7 @@ import (
 func gatherSide(t *testing.T, side Side, text string, files ...string) (*Project, error) {
 	root := fstest.MapFS{}
 	g := Gathering{
-		Options:  Options{FS: root, Side: side, Environ: []string{"COMPOSE_PROJECT_NAME=shop"}},
+		FS: root, Side: side, Environ: []string{"COMPOSE_PROJECT_NAME=shop"},
 		Identify: func(data []byte) string { return checksum(string(data)) },
 	}
 	for pair := range slices.Chunk(files, 2) {

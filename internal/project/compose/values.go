@@ -103,7 +103,7 @@ func checkHostname() valueCheck {
 
 // checkUser checks a user name or ID with an optional group.
 func checkUser(text string) string {
-	for _, part := range strings.Split(text, ":") {
+	for part := range strings.SplitSeq(text, ":") {
 		if n, err := strconv.ParseUint(part, 10, 64); err == nil && n > 1<<31-1 {
 			return "a number up to 2147483647"
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -83,9 +84,7 @@ services:
 		t.Run(name, func(t *testing.T) {
 			r, _ := deployer(t)
 			want, _ := deployText(t, r, exchange.Deploy{Text: file})
-			for service, image := range tc.changed {
-				want[service] = image
-			}
+			maps.Copy(want, tc.changed)
 			got, said := deployText(t, r, tc.deploy)
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)

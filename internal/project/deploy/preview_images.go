@@ -98,7 +98,7 @@ func (r *Releases) filesNamed(ctx context.Context, k state.Container, names map[
 			if err != nil {
 				return err
 			}
-			files = append(files, state.InputFile{BundleFile: state.BundleFile{Name: path.Join("/", h.Name), Data: data}, Kind: kind})
+			files = append(files, state.InputFile{Name: path.Join("/", h.Name), Data: data, Kind: kind})
 		}
 	})
 	return files, err

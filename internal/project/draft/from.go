@@ -71,7 +71,7 @@ func convert(src Source, o Options, check func([]byte) error) (File, error) {
 	if text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")); !bytes.HasSuffix(text, []byte("\n")) {
 		text = append(text, '\n')
 	}
-	c := &conversion{File: File{Text: text}, Options: o, src: src, services: servicesOf(src, o), check: check, done: map[string]bool{}, index: &index{}}
+	c := &conversion{Text: text, Options: o, src: src, services: servicesOf(src, o), check: check, done: map[string]bool{}, index: &index{}}
 	if err := c.route(); err != nil {
 		return File{}, err
 	}

@@ -118,7 +118,7 @@ func readDisk(path string) diskFile {
 	if err != nil || !info.Mode().IsRegular() {
 		return diskFile{}
 	}
-	f := diskFile{stamp: stamp{Perm: permissions{Mode: uint32(info.Mode().Perm())}}}
+	f := diskFile{Perm: permissions{Mode: uint32(info.Mode().Perm())}}
 	if sys, ok := info.Sys().(*syscall.Stat_t); ok {
 		f.Perm.UID = int(sys.Uid)
 		f.Perm.GID = int(sys.Gid)

@@ -53,7 +53,7 @@ func (h *Host) identifier(ctx context.Context) (func(content []byte) string, err
 // therefore mean the same wherever a deploy comes from, and data stays in place.
 func (h *Host) gather(ctx context.Context, text []byte, s sources) (spec state.Spec, warnings, consulted []string, err error) {
 	g := compose.Gathering{
-		Options:  compose.Options{Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files, Side: h.side},
+		Environ: pairsOf(s.environ), Dir: h.dir, FS: s.files, Side: h.side,
 		Defaults: pairsOf(s.defaults), Directories: s.directories, Expected: s.expected,
 	}
 	if active := s.replaces; active != nil {

@@ -183,12 +183,13 @@ func (v sensitiveValues) add(kind valueKind, name string, found ...string) {
 // valuesOwned returns the values that a permanent project keeps to itself.
 func valuesOwned(spec state.Spec) sensitiveValues {
 	values := secretsOf(spec.Inputs, usedAsSecret(spec))
-	public := spec.Source
+	var public strings.Builder
+	public.WriteString(spec.Source)
 	for _, s := range spec.Services {
-		public += "\n" + s.Container.Image + "\n" + s.Container.Named
+		public.WriteString("\n" + s.Container.Image + "\n" + s.Container.Named)
 	}
 	maps.DeleteFunc(values, func(v sensitiveValue, _ []string) bool {
-		return v.kind != credential && strings.Contains(public, v.text)
+		return v.kind != credential && strings.Contains(public.String(), v.text)
 	})
 	for _, e := range ownedEndpoints(spec) {
 		values.add(externalDatabase, e.name, e.id())

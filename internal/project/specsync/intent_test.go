@@ -69,7 +69,7 @@ func TestRemovalWaitsForTheRestOfTheFile(t *testing.T) {
 func TestOnlyLosesText(t *testing.T) {
 	const before = "a: 1\nb: 20\nc: 3\n"
 	inFile := func(text string) state.Spec {
-		return state.Spec{Inputs: &state.Inputs{Files: []state.InputFile{{BundleFile: state.BundleFile{Name: "app.env", Data: []byte(text)}}}}}
+		return state.Spec{Inputs: &state.Inputs{Files: []state.InputFile{{Name: "app.env", Data: []byte(text)}}}}
 	}
 	for after, want := range map[string]bool{
 		"": true, "a: 1\nc: 3\n": true, "a: 1\nb: 2": true, before: false, "a: 1\nb: 2\nc: 3\n": false, before + "d: 4\n": false,

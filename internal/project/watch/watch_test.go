@@ -401,12 +401,12 @@ func TestTraceResolvesSymlinksLikeKernel(t *testing.T) {
 		t.Run(c.file, func(t *testing.T) {
 			names, dirs := map[string]bool{}, map[string]bool{}
 			trace(filepath.Join(dir, c.file), names, dirs)
-			for _, n := range strings.Fields(c.names) {
+			for n := range strings.FieldsSeq(c.names) {
 				if !names[filepath.Join(dir, n)] {
 					t.Errorf("no name %s in %v", n, names)
 				}
 			}
-			for _, d := range strings.Fields(c.dirs) {
+			for d := range strings.FieldsSeq(c.dirs) {
 				if !dirs[filepath.Join(dir, d)] {
 					t.Errorf("no directory %s in %v", d, dirs)
 				}

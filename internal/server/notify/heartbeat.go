@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
@@ -35,7 +34,7 @@ func (s *Sender) heartbeat(ctx context.Context) {
 			s.mu.Lock()
 			st := s.standing[heartbeatName]
 			if st == nil {
-				st = &standing{Receiver: exchange.Receiver{Name: heartbeatName, Type: heartbeatName}}
+				st = &standing{Name: heartbeatName, Type: heartbeatName}
 				s.standing[heartbeatName] = st
 			}
 			if err != nil {

@@ -183,7 +183,7 @@ func (s *Sender) round(ctx context.Context, c state.Cluster, sending *sync.WaitG
 	for _, name := range slices.Sorted(maps.Keys(c.Spec.Notify.Receivers)) {
 		st := s.standing[name]
 		if st == nil {
-			st = &standing{Receiver: exchange.Receiver{Name: name}}
+			st = &standing{Name: name}
 			s.standing[name] = st
 		}
 		if r := c.Spec.Notify.Receivers[name]; !reflect.DeepEqual(r, st.config) {

@@ -58,7 +58,7 @@ func parts(text, linkPrefix string) []part {
 			all = append(all, part{Code: strings.TrimSpace(code)})
 			continue
 		}
-		for _, paragraph := range strings.Split(strings.TrimSpace(piece), "\n\n") {
+		for paragraph := range strings.SplitSeq(strings.TrimSpace(piece), "\n\n") {
 			if paragraph != "" {
 				all = append(all, paragraphOrList(paragraph, linkPrefix))
 			}

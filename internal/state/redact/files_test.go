@@ -30,7 +30,7 @@ func TestEveryShapeOfSecretFileIsRedacted(t *testing.T) {
 		"one long line": {long, long[16<<10 : 32<<10]},
 	} {
 		c := cluster()
-		c.Spec.Inputs.Files = append(c.Spec.Inputs.Files, state.InputFile{Kind: state.InputSecret, BundleFile: state.BundleFile{Data: []byte(tc.file)}})
+		c.Spec.Inputs.Files = append(c.Spec.Inputs.Files, state.InputFile{Kind: state.InputSecret, Data: []byte(tc.file)})
 		if tc.logged == "" {
 			tc.logged = tc.file
 		}
@@ -44,7 +44,7 @@ func TestEveryShapeOfSecretFileIsRedacted(t *testing.T) {
 func TestAddressesInASecretFileStayReadable(t *testing.T) {
 	c := cluster()
 	const file = "bind 127.0.0.1\nupstream: 10.0.0.2:9371\nallow 10.0.0.0/24\nrequirepass Mk7q-one\n"
-	c.Spec.Inputs.Files = append(c.Spec.Inputs.Files, state.InputFile{Kind: state.InputSecret, BundleFile: state.BundleFile{Data: []byte(file)}})
+	c.Spec.Inputs.Files = append(c.Spec.Inputs.Files, state.InputFile{Kind: state.InputSecret, Data: []byte(file)})
 	const public = "http://127.0.0.1:9370/ 10.0.0.2:9371 10.0.0.0/24 "
 	if got := redact.Of(c).Text(public + "Mk7q-one"); got != public+redact.Mark {
 		t.Errorf("got %q", got)

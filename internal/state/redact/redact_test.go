@@ -34,15 +34,15 @@ func cluster() state.Cluster {
 				{Path: "/etc/app.yml", Text: "listen: 0.0.0.0:4000\npassword: \"from-a-config\"\n"},
 			},
 		},
-		Ingress: &lbconfig.Ingress{Access: lbconfig.Access{RequestHeaders: map[string]string{"Authorization": "Bearer from-a-header"}}},
+		Ingress: &lbconfig.Ingress{RequestHeaders: map[string]string{"Authorization": "Bearer from-a-header"}},
 	}}}
 	c.Spec.Inputs = &state.Inputs{
 		Variables: []state.Variable{{Name: "SMTP_PASS", Value: "from-a-variable"}, {Name: "TAG", Value: commit}},
 		Files: []state.InputFile{
-			{Kind: state.InputSecret, BundleFile: state.BundleFile{Data: []byte("from-the-project\n")}},
+			{Kind: state.InputSecret, Data: []byte("from-the-project\n")},
 			{
-				Kind:       state.InputKey,
-				BundleFile: state.BundleFile{Data: []byte("[default]\naws_secret_access_key = from/a+key\nregion = eu-central-1\n")},
+				Kind: state.InputKey,
+				Data: []byte("[default]\naws_secret_access_key = from/a+key\nregion = eu-central-1\n"),
 			},
 		},
 	}

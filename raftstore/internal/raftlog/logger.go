@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -50,22 +51,23 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 // repeats reports whether the same message about the same server was logged
 // recently.
 func (s *sink) repeats(msg string, args []any) bool {
-	key := msg
+	var key strings.Builder
+	key.WriteString(msg)
 	for n := 0; n+1 < len(args); n += 2 {
 		switch args[n] {
 		case "peer", "target", "server-id":
-			key += fmt.Sprint(" ", args[n+1])
+			key.WriteString(fmt.Sprint(" ", args[n+1]))
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	if at, ok := s.told[key]; ok && now.Sub(at) < repeatInterval {
+	if at, ok := s.told[key.String()]; ok && now.Sub(at) < repeatInterval {
 		return true
 	}
 	if len(s.told) >= maxKnown {
 		clear(s.told)
 	}
-	s.told[key] = now
+	s.told[key.String()] = now
 	return false
 }

@@ -57,11 +57,12 @@ const external = `listen hosts
 func InFrontOf(t testing.TB, hosts ...string) (address string) {
 	t.Helper()
 	address = testenv.FreeAddress(t)
-	config := fmt.Sprintf(external, address)
+	var config strings.Builder
+	config.WriteString(fmt.Sprintf(external, address))
 	for n, host := range hosts {
-		config += fmt.Sprintf("    server h%d %s check\n", n+1, host)
+		config.WriteString(fmt.Sprintf("    server h%d %s check\n", n+1, host))
 	}
-	run(t, config, Options{}, func(ctx context.Context) error {
+	run(t, config.String(), Options{}, func(ctx context.Context) error {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 		if err != nil {
 			return err

@@ -200,7 +200,7 @@ func (f *Fleet) clean(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, id := range strings.Fields(nets) {
+	for id := range strings.FieldsSeq(nets) {
 		if _, err := run(ctx, nil, "docker", "network", "rm", id); err != nil {
 			return err
 		}

@@ -64,7 +64,7 @@ func TestSubjectsAndListedSurvivorsExist(t *testing.T) {
 }
 
 func TestSurvivorNeedsAReason(t *testing.T) {
-	all := []guard{{removal: removal{key: "f: a"}, subject: "reuse", file: "p.go"}}
+	all := []guard{{key: "f: a", subject: "reuse", file: "p.go"}}
 	for name, c := range map[string]struct {
 		reasons map[string]string
 		passes  bool

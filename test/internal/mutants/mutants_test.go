@@ -34,7 +34,7 @@ func TestLocate(t *testing.T) {
 }
 
 func TestScore(t *testing.T) {
-	nine, excused := slices.Repeat([]result{{caught: "seed 1"}}, 9), result{mutant: mutant{Survives: "a reason"}}
+	nine, excused := slices.Repeat([]result{{caught: "seed 1"}}, 9), result{Survives: "a reason"}
 	for name, c := range map[string]struct {
 		survivors []result
 		passes    bool

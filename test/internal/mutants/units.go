@@ -107,7 +107,7 @@ func (h harness) units(ctx context.Context, overlay string) ([]*unit, error) {
 	addSeeds("TestSimGenerated", scenarios)
 	add(cluster, "TestSimGenerated/directed", "TestSimGenerated/directed")
 	seeded, count := regexp.MustCompile(`^TestSim(|Planned|Cluster|ClusterPlanned|Global|Lifecycle|Sidecars)$`), fmt.Sprint("-sim.runs=", runs)
-	for _, test := range strings.Fields(string(tests)) {
+	for test := range strings.FieldsSeq(string(tests)) {
 		if seeded.MatchString(test) {
 			for seed := 1; seed <= runs; seed++ {
 				subtest := fmt.Sprint(test, "/seed=", seed)
@@ -166,7 +166,7 @@ func (h harness) measure(ctx context.Context, u *unit) error {
 	if err != nil {
 		return err
 	}
-	for _, field := range strings.Fields(string(positions)) {
+	for field := range strings.FieldsSeq(string(positions)) {
 		n, err := strconv.Atoi(field)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)

@@ -82,26 +82,26 @@ func matcher(pattern string) func(string) bool {
 func (src *source) fingerprint(s stage) string {
 	sum := sha256.New()
 	fmt.Fprintln(sum, runtime.Version(), s.tier, s.setup, s.tests, s.flags, s.env, s.race, s.replay, s.seed)
-	for _, name := range strings.Fields(caseVariables) {
+	for name := range strings.FieldsSeq(caseVariables) {
 		fmt.Fprintln(sum, name, os.Getenv(name))
 	}
 	// Without the history, the tests of earlier versions are skipped.
 	fmt.Fprintln(sum, src.hasHistory)
-	var code string
+	var code strings.Builder
 	for _, tests := range s.tests.byPackage() {
-		code += usedCode(src.testFiles[tests[0].pkg], tests.names())
+		code.WriteString(usedCode(src.testFiles[tests[0].pkg], tests.names()))
 	}
-	fmt.Fprintln(sum, code)
+	fmt.Fprintln(sum, code.String())
 
 	isRead, isPage, isTooling := matcher(s.reads), matcher(pages), matcher(tooling)
 	counts := func(name string) bool {
 		switch {
 		case isRead(name) || name == embeddedPage:
 			return true
-		case name == versionsPage && strings.Contains(code, "releases."):
+		case name == versionsPage && strings.Contains(code.String(), "releases."):
 			return true
 		case isPage(name):
-			return strings.Contains(code, path.Base(name))
+			return strings.Contains(code.String(), path.Base(name))
 		}
 		return !isTooling(name) && !strings.HasSuffix(name, "_test.go")
 	}

@@ -156,7 +156,7 @@ func TestEveryGuaranteeIsProvenBeforeARelease(t *testing.T) {
 	}
 	guarantees, _, _ := strings.Cut(string(page), "## Not guaranteed")
 	testName := regexp.MustCompile(`\bTest[A-Z]\w*`)
-	for _, guarantee := range strings.Split(guarantees, "\n- ") {
+	for guarantee := range strings.SplitSeq(guarantees, "\n- ") {
 		cited := testName.FindAllString(guarantee, -1)
 		if len(cited) == 0 {
 			t.Errorf("this guarantee names no test: %s", guarantee)

@@ -30,14 +30,15 @@ func usedCode(files, tests []string) string {
 			used = append(used, text)
 			continue
 		}
-		header := text[:file.Name.End()-file.FileStart]
+		var header strings.Builder
+		header.WriteString(text[:file.Name.End()-file.FileStart])
 		for _, node := range file.Decls {
 			own := text[node.Pos()-file.FileStart : node.End()-file.FileStart]
 			if group, ok := node.(*ast.GenDecl); ok && group.Tok == token.IMPORT {
-				header += own
+				header.WriteString(own)
 			}
 			for _, name := range declaredNames(node) {
-				declared[name] = append(declared[name], declaration{node, header + own})
+				declared[name] = append(declared[name], declaration{node, header.String() + own})
 			}
 		}
 	}

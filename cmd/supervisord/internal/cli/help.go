@@ -25,15 +25,15 @@ func GroupFlags(c *cobra.Command, title string, names ...string) {
 func FlagHelp(c *cobra.Command) string {
 	local := c.LocalFlags()
 	grouped := map[string]bool{}
-	sections := ""
+	var sections strings.Builder
 	for line := range strings.Lines(c.Annotations[flagGroups]) {
 		title, names, _ := strings.Cut(line, ":")
 		group := pflag.NewFlagSet(title, pflag.ContinueOnError)
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			group.AddFlag(local.Lookup(name))
 			grouped[name] = true
 		}
-		sections += section(title, group.FlagUsages())
+		sections.WriteString(section(title, group.FlagUsages()))
 	}
 	rest := pflag.NewFlagSet("", pflag.ContinueOnError)
 	local.VisitAll(func(f *pflag.Flag) {
@@ -41,7 +41,7 @@ func FlagHelp(c *cobra.Command) string {
 			rest.AddFlag(f)
 		}
 	})
-	return section("Flags", rest.FlagUsages()) + sections
+	return section("Flags", rest.FlagUsages()) + sections.String()
 }
 
 // section returns an empty line, the title and the lines, or "" if there are no lines.

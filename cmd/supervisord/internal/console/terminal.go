@@ -29,7 +29,7 @@ func Output(w io.Writer) io.Writer {
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return w
 	}
-	return &Terminal{file: f, shown: shown{w: f}}
+	return &Terminal{file: f, w: f}
 }
 
 // File returns the underlying terminal, for commands that draw on it directly.

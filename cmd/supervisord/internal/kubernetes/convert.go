@@ -75,7 +75,7 @@ type service struct {
 
 // Convert returns the manifests for a project.
 func Convert(p *compose.Project, o Options) Export {
-	c := &converter{Options: o, Project: p, Export: Export{Objects: []Object{}, Notes: []Note{}}, names: names{}, claims: names{}}
+	c := &converter{Options: o, Project: p, Objects: []Object{}, Notes: []Note{}, names: names{}, claims: names{}}
 	all := slices.Sorted(maps.Keys(p.Spec.Services))
 	// Services whose names are valid keep them.
 	for _, name := range all {

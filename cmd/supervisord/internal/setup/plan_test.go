@@ -18,13 +18,12 @@ func bare(count int) (hosts []*Host) {
 	for n := 1; n <= count; n++ {
 		prefix := func(format string) netip.Prefix { return netip.MustParsePrefix(fmt.Sprintf(format, n)) }
 		name := fmt.Sprint("h", n)
-		hosts = append(hosts, &Host{URL: "ssh://" + name, Facts: Facts{
+		hosts = append(hosts, &Host{URL: "ssh://" + name,
 			Name: name, Supported: true, Architecture: "amd64", FreeKiB: 10 << 20, Outbound: prefix("203.0.113.%d/24").Addr(),
 			Addresses: []Address{
 				{"eth0", "ethernet", prefix("203.0.113.%d/24")}, {"eth0", "ethernet", prefix("10.19.0.%d/16")},
 				{"docker0", "bridge", netip.MustParsePrefix("172.17.0.1/16")}, {"eth1", "ethernet", prefix("10.0.0.%d/32")},
-			},
-		}})
+			}})
 	}
 	return hosts
 }

@@ -104,7 +104,7 @@ func (p *Provider) List(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	servers, err := p.api.Server.AllWithOpts(ctx, hcloud.ServerListOpts{
-		ListOpts: hcloud.ListOpts{LabelSelector: ownerLabel + "=" + p.cluster},
+		LabelSelector: ownerLabel + "=" + p.cluster,
 		// New servers must not shift the pages.
 		Sort: []string{"id:asc"},
 	})

@@ -23,7 +23,7 @@ import (
 
 func specWithToken(token string) state.Spec {
 	return state.Spec{
-		Inputs: &state.Inputs{Dir: "/absent", Files: []state.InputFile{{BundleFile: state.BundleFile{Name: "token", Data: []byte(token)}}}},
+		Inputs: &state.Inputs{Dir: "/absent", Files: []state.InputFile{{Name: "token", Data: []byte(token)}}},
 		HostPool: &state.HostPool{Hetzner: &state.Hetzner{
 			TokenFile: "/absent/token", Endpoint: "http://127.0.0.1/v1", Image: "debian-13",
 			ServerTypes: []string{"cx33", "cpx32"}, Locations: []string{"fsn1", "nbg1"},
@@ -190,7 +190,7 @@ func TestCreateNamesTheCause(t *testing.T) {
 func TestForeignServersAreUntouched(t *testing.T) {
 	for _, labels := range []map[string]string{nil, {ownerLabel: "c2"}} {
 		withRig(t, func(r *rig) {
-			r.cloud.Add(hetznertest.Server{Order: hetznertest.Order{Name: "m1", Type: "cx23", Location: "hel1", Labels: labels}})
+			r.cloud.Add(hetznertest.Server{Name: "m1", Type: "cx23", Location: "hel1", Labels: labels})
 			r.want(r.create("m1"), "lacks the label")
 			r.want(r.delete("m1"), "lacks the label")
 			r.want(r.delete(""), "")
@@ -220,7 +220,7 @@ func TestDeleteFailsIfTheServerRemains(t *testing.T) {
 		r.want(r.create("m1"), "")
 		r.cloud.FailAction = "delete_server"
 		r.want(r.delete("m1"), "action_failed")
-		r.cloud.Add(hetznertest.Server{Protected: true, Order: hetznertest.Order{Name: "m2", Labels: map[string]string{ownerLabel: "c1"}}})
+		r.cloud.Add(hetznertest.Server{Protected: true, Name: "m2", Labels: map[string]string{ownerLabel: "c1"}})
 		r.want(r.delete("m2"), "protected")
 		r.cloud.ActionTime = time.Hour
 		r.want(r.delete("m1"), "deadline exceeded")
@@ -233,7 +233,7 @@ func TestListPagesUnderRateLimit(t *testing.T) {
 		var want []string
 		for n := range 120 {
 			want = append(want, fmt.Sprint("m", n))
-			r.cloud.Add(hetznertest.Server{Order: hetznertest.Order{Name: want[n], Labels: map[string]string{ownerLabel: "c1"}}})
+			r.cloud.Add(hetznertest.Server{Name: want[n], Labels: map[string]string{ownerLabel: "c1"}})
 		}
 		r.cloud.Throttle(3 * time.Second)
 		if got, err := r.provider.List(r.Context()); err != nil || !slices.Equal(got, want) {

@@ -132,11 +132,9 @@ func (e *Engine) create(ctx context.Context, l agent.Launch) (id string, err err
 		e.made++
 		id = fmt.Sprintf("%s%06d", e.o.Host, e.made)
 		k := &container{
-			Container: agent.Container{
-				ID: id, Name: l.Name, Instance: l.Instance, Service: l.Service, Revision: l.Revision,
-				IP:       fmt.Sprintf("172.17.%d.%d", e.made>>8&0xff, e.made&0xff),
-				CPULimit: l.Spec.Resources.CPULimit, MemoryLimit: l.Spec.Resources.MemoryLimit, StopGrace: l.Spec.StopGrace,
-			},
+			ID: id, Name: l.Name, Instance: l.Instance, Service: l.Service, Revision: l.Revision,
+			IP:       fmt.Sprintf("172.17.%d.%d", e.made>>8&0xff, e.made&0xff),
+			CPULimit: l.Spec.Resources.CPULimit, MemoryLimit: l.Spec.Resources.MemoryLimit, StopGrace: l.Spec.StopGrace,
 			behave: e.o.Behave(l), checked: l.Spec.Healthcheck != nil,
 		}
 		k.IPs, k.Balanced = []string{k.IP}, l.Balanced

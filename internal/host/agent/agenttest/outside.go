@@ -103,7 +103,7 @@ func (e *Engine) AddForeign(name, address string) string {
 	defer e.mu.Unlock()
 	e.made++
 	id := fmt.Sprintf("foreign%06d", e.made)
-	k := &container{Container: agent.Container{ID: id, Name: name, Address: address}, foreign: true, restart: "unless-stopped"}
+	k := &container{ID: id, Name: name, Address: address, foreign: true, restart: "unless-stopped"}
 	e.containers[id] = k
 	k.Running, k.PID, k.StartedAt, k.ended = true, 1000+e.made, time.Now(), make(chan struct{})
 	return id
@@ -116,10 +116,9 @@ func (e *Engine) AddOwn(l agent.Launch, address string) string {
 	defer e.mu.Unlock()
 	e.made++
 	id := fmt.Sprintf("%s%06d", e.o.Host, e.made)
-	k := &container{Container: agent.Container{
+	k := &container{
 		ID: id, Name: l.Name, Instance: l.Instance, Service: l.Service, Revision: l.Revision, Address: address,
-		CPULimit: l.Spec.Resources.CPULimit, MemoryLimit: l.Spec.Resources.MemoryLimit,
-	}, behave: e.o.Behave(l), checked: l.Spec.Healthcheck != nil}
+		CPULimit: l.Spec.Resources.CPULimit, MemoryLimit: l.Spec.Resources.MemoryLimit, behave: e.o.Behave(l), checked: l.Spec.Healthcheck != nil}
 	e.containers[id] = k
 	e.begin(k, Outside)
 	return id

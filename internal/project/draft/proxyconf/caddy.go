@@ -60,7 +60,7 @@ func isMatcher(arg string) bool { return strings.IndexAny(arg, "/@*") == 0 }
 
 func (c *Config) caddySite(d directive) {
 	site := Site{Headers: map[string]string{}}
-	for _, name := range strings.Fields(strings.ReplaceAll(d.String(), ",", " ")) {
+	for name := range strings.FieldsSeq(strings.ReplaceAll(d.String(), ",", " ")) {
 		rest, plain := strings.CutPrefix(name, "http://")
 		a := address(strings.TrimPrefix(rest, "https://"), 443)
 		if (a.Port != 80 && a.Port != 443) || strings.ContainsAny(a.Host, "/(") {

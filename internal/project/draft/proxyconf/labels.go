@@ -107,7 +107,7 @@ func (c *Config) traefik(s Service, all map[string]string) {
 // rule returns the hosts and path prefixes of a router's rule.
 func (c *Config) rule(rule string) (hosts, paths []string) {
 	shape := ruleTerm.ReplaceAllStringFunc(rule, func(term string) string {
-		for _, arg := range strings.Split(ruleTerm.FindStringSubmatch(term)[2], ",") {
+		for arg := range strings.SplitSeq(ruleTerm.FindStringSubmatch(term)[2], ",") {
 			if arg = strings.Trim(arg, "` \""); term[0] == 'H' {
 				hosts = append(hosts, arg)
 			} else {
@@ -127,14 +127,14 @@ func (c *Config) rule(rule string) (hosts, paths []string) {
 
 // middlewares checks a router's middlewares and returns the prefixes that they strip.
 func (c *Config) middlewares(list string, all map[string]string) (stripped []string) {
-	for _, name := range strings.Fields(strings.ReplaceAll(strings.ToLower(list), ",", " ")) {
+	for name := range strings.FieldsSeq(strings.ReplaceAll(strings.ToLower(list), ",", " ")) {
 		at := "traefik.http.middlewares." + strings.TrimSuffix(name, "@docker")
 		switch {
 		case all[at+".redirectscheme.scheme"] != "":
 		case all[at+".compress"] != "":
 			c.drop("compress")
 		case all[at+".stripprefix.prefixes"] != "":
-			for _, p := range strings.Split(all[at+".stripprefix.prefixes"], ",") {
+			for p := range strings.SplitSeq(all[at+".stripprefix.prefixes"], ",") {
 				stripped = append(stripped, strings.TrimSuffix(strings.TrimSpace(p), "/"))
 			}
 		default:

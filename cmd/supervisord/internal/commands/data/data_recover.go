@@ -27,7 +27,7 @@ type recoverFlags struct {
 }
 
 func recoverData(e cli.Env) *cobra.Command {
-	f := &recoverFlags{Task: progress.Task{Env: e}}
+	f := &recoverFlags{Env: e}
 	c := &cobra.Command{
 		Use:   "recover [SERVICE]",
 		Short: "Start stateful services on other hosts after their host is lost",

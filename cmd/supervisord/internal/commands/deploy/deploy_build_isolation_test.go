@@ -68,7 +68,7 @@ func TestIsolatedBuildStartsFromItsSiblingsBuild(t *testing.T) {
 		}
 	})
 	e := kit.New(t)
-	for _, o := range []buildOptions{{Rehearsal: true}, {Options: compose.Options{Side: compose.Side{Name: "test-side"}}}} {
+	for _, o := range []buildOptions{{Rehearsal: true}, {Side: compose.Side{Name: "test-side"}}} {
 		base := "127.0.0.1:1/" + enginetest.Name("base")
 		o.File = filepath.Join(t.TempDir(), "compose.yml")
 		o.Tell = func(string, string) {}

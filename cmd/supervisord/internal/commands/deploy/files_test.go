@@ -22,7 +22,7 @@ func TestWarningsCiteLocalFiles(t *testing.T) {
 	const obsolete = ":1:10: version: obsolete, has no effect"
 	const unset = `:1:1: env file: "$" starts a variable that is not set, so an empty string is used (use single quotes for a literal "$")`
 	for file, cited := range map[string]string{"local.yml": "local.yml", "-": cli.StdinName} {
-		f := &deployFlags{Watch: &progress.Watch{Env: cli.Env{Err: io.Discard}}, file: file}
+		f := &deployFlags{Watch: &progress.Watch{Err: io.Discard}, file: file}
 		if _, err := f.collect(t.Context(), text); err != nil {
 			t.Fatal(err)
 		}

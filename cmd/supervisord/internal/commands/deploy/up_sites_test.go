@@ -12,7 +12,7 @@ import (
 func TestAddressesFollowTheTLSOfTheirHostname(t *testing.T) {
 	spec := state.Spec{Services: map[string]state.Service{
 		"web": {Ingress: &lbconfig.Ingress{Hosts: []string{"shop.test"}, TLS: lbconfig.TLSAuto}},
-		"api": {Ingress: &lbconfig.Ingress{Hosts: []string{"shop.test"}, Part: lbconfig.Part{Paths: []string{"/api"}}}},
+		"api": {Ingress: &lbconfig.Ingress{Hosts: []string{"shop.test"}, Paths: []string{"/api"}}},
 		"old": {Ingress: &lbconfig.Ingress{Hosts: []string{"old.test"}}},
 	}}
 	got := fmt.Sprint(sitesOf(spec, "localhost"))

@@ -51,7 +51,7 @@ func serviceOf(properties string) (s service) {
 		case "ReadWritePaths":
 			s.writable += " " + value
 		case "StateDirectory":
-			for _, dir := range strings.Fields(value) {
+			for dir := range strings.FieldsSeq(value) {
 				s.writable += " /var/lib/" + dir
 			}
 		}

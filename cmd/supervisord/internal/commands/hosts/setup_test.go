@@ -26,7 +26,7 @@ func TestSetupKeepsAContextOnItsCluster(t *testing.T) {
 	} {
 		plan := &setup.Plan{Unlisted: make([]api.Host, c.unlisted)}
 		for url := range strings.FieldsSeq(c.listed) {
-			plan.Hosts = append(plan.Hosts, &setup.Host{URL: url, Facts: setup.Facts{Cluster: c.cluster, Status: &api.Status{}}})
+			plan.Hosts = append(plan.Hosts, &setup.Host{URL: url, Cluster: c.cluster, Status: &api.Status{}})
 		}
 		plan.First = plan.Hosts[0]
 		next, err := contextAfter(plan, remote.Context{Name: "prod", Hosts: []string{"a", "b"}, Cluster: "c1"})

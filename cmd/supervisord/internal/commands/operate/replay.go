@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -106,9 +107,7 @@ func replay(ctx context.Context, client *api.Client, service string, from, to ti
 		sum.Changes += part.Changes
 		sum.Different += part.Different
 		sum.OtherVersion += part.OtherVersion
-		for host, why := range part.Missing {
-			sum.Missing[host] = why
-		}
+		maps.Copy(sum.Missing, part.Missing)
 	}
 	return sum, nil
 }

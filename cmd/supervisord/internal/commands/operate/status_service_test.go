@@ -47,10 +47,10 @@ func TestStateCell(t *testing.T) {
 func TestIdleServiceTakesOneLine(t *testing.T) {
 	var out strings.Builder
 	printStatus(console.NewScreen(&out, nil), statusAnswer{
-		Status: api.Status{Connected: true, Services: []api.Service{{
+		Connected: true, Services: []api.Service{{
 			Name: "shop", State: api.ServiceHealthy, Desired: 1, Serving: 1, Reason: autoscale.ReasonAtMin, Sentence: "shop stays at 1",
-		}}},
-		Instances: []api.Instance{{Instance: state.Instance{Name: "shop-1", Service: "shop", Phase: state.Ready}, Serving: true}},
+		}},
+		Instances: []api.Instance{{Name: "shop-1", Service: "shop", Phase: state.Ready, Serving: true}},
 	})
 	if strings.Count(out.String(), "shop") != 1 {
 		t.Errorf("the status is\n%s", &out)

@@ -90,9 +90,8 @@ func decidedAt(ctx context.Context, client *api.Client, service, at string) (exp
 	if err != nil {
 		return explanation{}, err
 	}
-	return explanation{Turns: past.Turns, Incomplete: past.Incomplete, Explanation: api.Explanation{
-		Service: service, Autoscaled: true, Desired: past.Decision.To, Sentence: past.Sentence, Policy: &past.Policy, Latest: &past.Decision,
-	}}, nil
+	return explanation{Turns: past.Turns, Incomplete: past.Incomplete,
+		Service: service, Autoscaled: true, Desired: past.Decision.To, Sentence: past.Sentence, Policy: &past.Policy, Latest: &past.Decision}, nil
 }
 
 // turnLine describes the metric values that would have changed a decision.
