@@ -49,7 +49,7 @@ func (t *limitedTarget) Sent() int64 { return t.target.Sent() }
 
 // await runs f until it returns or stalls. The caller must cancel f's context
 // after await returns an error.
-func await[T any](ctx context.Context, t *limitedTarget, step string, f func() (T, error)) (T, error) {
+func (t *limitedTarget) await[T any](ctx context.Context, step string, f func() (T, error)) (T, error) {
 	var zero T
 	if err := t.abandoned.Load(); err != nil {
 		return zero, *err
@@ -93,7 +93,7 @@ func await[T any](ctx context.Context, t *limitedTarget, step string, f func() (
 func (t *limitedTarget) do(ctx context.Context, step string, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	_, err := await(ctx, t, step, func() (struct{}, error) { return struct{}{}, f(ctx) })
+	_, err := t.await(ctx, step, func() (struct{}, error) { return struct{}{}, f(ctx) })
 	return err
 }
 
@@ -110,13 +110,13 @@ func (t *limitedTarget) Remove(ctx context.Context, name string) error {
 func (t *limitedTarget) Names(ctx context.Context, dir, prefix string) ([]string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return await(ctx, t, "listing", func() ([]string, error) { return t.target.Names(ctx, dir, prefix) })
+	return t.await(ctx, "listing", func() ([]string, error) { return t.target.Names(ctx, dir, prefix) })
 }
 
 func (t *limitedTarget) Create(ctx context.Context, name string) (Upload, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	u, err := await(ctx, t, "upload", func() (Upload, error) { return t.target.Create(ctx, name) })
+	u, err := t.await(ctx, "upload", func() (Upload, error) { return t.target.Create(ctx, name) })
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (t *limitedTarget) Create(ctx context.Context, name string) (Upload, error)
 
 func (t *limitedTarget) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	r, err := await(ctx, t, "read", func() (io.ReadCloser, error) { return t.target.Open(ctx, name) })
+	r, err := t.await(ctx, "read", func() (io.ReadCloser, error) { return t.target.Open(ctx, name) })
 	if err != nil {
 		cancel()
 		return nil, err
@@ -141,7 +141,7 @@ func (t *limitedTarget) Open(ctx context.Context, name string) (io.ReadCloser, e
 			buf = make([]byte, len(p))
 		}
 		into := buf[:len(p)]
-		n, failed = await(ctx, t, "read", func() (int, error) { return r.Read(into) })
+		n, failed = t.await(ctx, "read", func() (int, error) { return r.Read(into) })
 		return copy(p, into[:n]), failed
 	}
 	return limitedReader{bufio.NewReaderSize(readerFunc(read), partSize), func() error {

@@ -85,8 +85,8 @@ func hashKeys(servers []Server) map[string]string {
 	const pointsPerWeight = 160 // as in nginx
 	var ring []point
 	for _, s := range servers {
-		colon := strings.LastIndexByte(s.Address, ':')
-		base := crc32.ChecksumIEEE([]byte(s.Address[:colon] + "\x00" + s.Address[colon+1:]))
+		host, port, _ := strings.CutLast(s.Address, ":")
+		base := crc32.ChecksumIEEE([]byte(host + "\x00" + port))
 		var hash uint32
 		for range s.Weight * pointsPerWeight {
 			hash = crc32.Update(base, crc32.IEEETable, binary.LittleEndian.AppendUint32(nil, hash))

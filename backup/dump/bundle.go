@@ -48,7 +48,7 @@ func member(database, ending string) string {
 // memberOf splits a member name into the escaped database name and the
 // extension.
 func memberOf(name string) (database, ending string) {
-	database, ending, _ = cutLast(strings.TrimPrefix(name, "databases/"), ".")
+	database, ending, _ = strings.CutLast(strings.TrimPrefix(name, "databases/"), ".")
 	return database, ending
 }
 
@@ -148,7 +148,7 @@ func unbundle(dump io.Reader, f func(name string, r io.Reader) error) (err error
 			return cut(err)
 		}
 		name := h.Name
-		if base, number, _ := cutLast(name, "."); len(number) == 9 {
+		if base, number, _ := strings.CutLast(name, "."); len(number) == 9 {
 			name = base
 		}
 		if g := groupOf(name); g != now.name {
@@ -268,14 +268,6 @@ func (n *noted) Read(p []byte) (int, error) {
 		n.err = err
 	}
 	return count, err
-}
-
-func cutLast(s, sep string) (before, after string, ok bool) {
-	i := strings.LastIndex(s, sep)
-	if i < 0 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(sep):], true
 }
 
 // maxMember is the maximum size of a member that is read into memory.

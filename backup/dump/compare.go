@@ -48,7 +48,7 @@ func leftover(database string) bool {
 	if strings.HasPrefix(database, RestorePrefix) {
 		return true
 	}
-	before, number, ok := cutLast(database, kept)
+	before, number, ok := strings.CutLast(database, kept)
 	return ok && before != "" && number != "" && strings.Trim(number, "0123456789") == ""
 }
 

@@ -31,7 +31,7 @@ func (m *mysql) closeBlockers(ctx context.Context, into string, moves []myMove) 
 		// The swap's client holds the lock of the claim.
 		outside := &mysql{tools: m.tools}
 		for attempt := 0; ctxtime.Sleep(ctx, blockersEvery) == nil; attempt++ {
-			blockers, err := myRows[[3]string](ctx, outside, myBlockers(into, moves, attempt))
+			blockers, err := outside.myRows[[3]string](ctx, myBlockers(into, moves, attempt))
 			for _, b := range blockers {
 				// The swap may finish before the response arrives.
 				if _, killErr := outside.sql(context.WithoutCancel(ctx), "", "KILL "+b[0]+";"); killErr == nil {

@@ -123,7 +123,7 @@ func withoutStatement(err error) error {
 		return err
 	}
 	const begin = "ERROR "
-	_, output, found := cutLast(tool.Words, begin)
+	_, output, found := strings.CutLast(tool.Words, begin)
 	if !found {
 		return &ToolError{Code: tool.Code}
 	}
@@ -191,7 +191,7 @@ func (c myCode) createRoutines(database string) string {
 // objects returns a myCode with only Objects and Tables.
 func (m *mysql) objects(ctx context.Context, database string) (c myCode, err error) {
 	db := quoteMy(database)
-	c.Objects, err = myRows[[2]string](ctx, m, `SELECT JSON_ARRAY(TABLE_TYPE, TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_SCHEMA = `+db+`
+	c.Objects, err = m.myRows[[2]string](ctx, `SELECT JSON_ARRAY(TABLE_TYPE, TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_SCHEMA = `+db+`
 UNION ALL SELECT JSON_ARRAY('TRIGGER', TRIGGER_NAME) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = `+db+`
 UNION ALL SELECT JSON_ARRAY(ROUTINE_TYPE, ROUTINE_NAME) FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = `+db+`
 UNION ALL SELECT JSON_ARRAY('EVENT', EVENT_NAME) FROM information_schema.EVENTS WHERE EVENT_SCHEMA = `+db+`;`)

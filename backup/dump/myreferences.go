@@ -42,7 +42,7 @@ GROUP BY k.TABLE_SCHEMA, k.TABLE_NAME, k.CONSTRAINT_NAME, k.REFERENCED_TABLE_SCH
 // keysToRepoint returns the correct definitions of the foreign keys that will be wrong after the tables have moved:
 // the detached keys of the copy, and the keys of other databases, which follow the replaced tables.
 func (m *mysql) keysToRepoint(ctx context.Context, into string, j myJournal) (keys []myKey, err error) {
-	all, err := myRows[myKey](ctx, m, myKeys())
+	all, err := m.myRows[myKey](ctx, myKeys())
 	if err != nil {
 		return nil, fmt.Errorf("list foreign keys: %w", err)
 	}
@@ -94,7 +94,7 @@ func (m *mysql) repointDefaults(ctx context.Context, move myMove) (string, error
 		return "", nil
 	}
 	loaded := "val(" + quoteName(move.Loaded) + "."
-	columns, err := myRows[[3]string](ctx, m, "SELECT JSON_ARRAY(TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT) FROM information_schema.COLUMNS "+
+	columns, err := m.myRows[[3]string](ctx, "SELECT JSON_ARRAY(TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT) FROM information_schema.COLUMNS "+
 		"WHERE TABLE_SCHEMA = "+quoteMy(move.Loaded)+" AND INSTR(COLUMN_DEFAULT, "+quoteMy(loaded)+");")
 	if err != nil {
 		return "", fmt.Errorf("list the columns of %s that use sequences: %w", move.Loaded, err)

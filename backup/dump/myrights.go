@@ -68,7 +68,7 @@ func myErrorCode(err error) int {
 	if !ok {
 		return 0
 	}
-	_, rest, _ := cutLast(tool.Words, "ERROR ")
+	_, rest, _ := strings.CutLast(tool.Words, "ERROR ")
 	number, _, _ := strings.Cut(rest, " ")
 	code, _ := strconv.Atoi(number)
 	return code

@@ -313,7 +313,7 @@ func quoteName(name string) string { return "`" + strings.ReplaceAll(name, "`", 
 func qualified(database, name string) string { return quoteName(database) + "." + quoteName(name) }
 
 // myRows runs a query that returns one JSON value per line.
-func myRows[T any](ctx context.Context, m *mysql, query string) ([]T, error) {
+func (m *mysql) myRows[T any](ctx context.Context, query string) ([]T, error) {
 	out, err := m.sql(ctx, "", query)
 	if err != nil {
 		return nil, err

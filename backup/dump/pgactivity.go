@@ -51,9 +51,9 @@ look() {
 	esac
 }
 `, []string{
-			fmt.Sprintf(pgBusy, int(SlowAfter.Seconds())), pgWholeSize, conn(a.database),
-			pgStaleDefaults, pgConnections, pgStaleNamed, pgServerLosses, pgUnlogged,
-		}
+		fmt.Sprintf(pgBusy, int(SlowAfter.Seconds())), pgWholeSize, conn(a.database),
+		pgStaleDefaults, pgConnections, pgStaleNamed, pgServerLosses, pgUnlogged,
+	}
 }
 
 func (pgActivity) read(lines []string) (Activity, error) {

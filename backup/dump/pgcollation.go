@@ -67,11 +67,11 @@ in_each_database() {
 // engines. It connects to each database, so it costs more than Look. If some databases cannot be
 // checked, it returns the findings in the others together with an error.
 func (m *Monitor) StaleCollations(ctx context.Context) ([]StaleCollation, error) {
-	return pgFindings[StaleCollation](ctx, m, "collations")
+	return m.pgFindings[StaleCollation](ctx, "collations")
 }
 
 // pgFindings runs one of the checks that connect to each database.
-func pgFindings[T StaleCollation | SwitchLoss](ctx context.Context, m *Monitor, check string) ([]T, error) {
+func (m *Monitor) pgFindings[T StaleCollation | SwitchLoss](ctx context.Context, check string) ([]T, error) {
 	if _, ok := m.activity.(pgActivity); !ok {
 		return nil, nil
 	}

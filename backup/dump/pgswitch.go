@@ -36,5 +36,5 @@ losses() {
 // SwitchLosses returns what a PostgreSQL primary does not replicate, or the settings that a standby has yet to
 // load. It requires PostgreSQL 11. Its cost and its errors are as in StaleCollations.
 func (m *Monitor) SwitchLosses(ctx context.Context) ([]SwitchLoss, error) {
-	return pgFindings[SwitchLoss](ctx, m, "losses")
+	return m.pgFindings[SwitchLoss](ctx, "losses")
 }

@@ -94,8 +94,8 @@ func redisClient(line string) (c Client, counts bool) {
 		return c, false
 	}
 	c.Address = f["addr"]
-	if n := strings.LastIndex(c.Address, ":"); n >= 0 {
-		c.Address = strings.Trim(c.Address[:n], "[]")
+	if host, _, hasPort := strings.CutLast(c.Address, ":"); hasPort {
+		c.Address = strings.Trim(host, "[]")
 	}
 	if strings.HasPrefix(c.Address, "/") || c.Address == "127.0.0.1" || c.Address == "::1" {
 		c.Address = ""

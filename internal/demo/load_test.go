@@ -357,8 +357,7 @@ func TestSetRateAppliesImmediatelyAndIsRecorded(t *testing.T) {
 		go func() { done <- l.Run(ctx) }()
 		wait := func(d time.Duration, want int64) {
 			t.Helper()
-			time.Sleep(d)
-			synctest.Wait()
+			synctest.Sleep(d)
 			if got := l.Snapshot().Requests; got != want {
 				t.Errorf("after %s: %d requests, want %d", time.Since(start), got, want)
 			}

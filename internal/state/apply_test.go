@@ -65,9 +65,6 @@ func place(service string, slot int) state.Place {
 	return state.Place{Service: service, Slot: slot, Host: "a", Revision: spec("1").Services[service].Hash}
 }
 
-//go:fix inline
-func ptr(n int) *int { return new(n) }
-
 func TestCommandsThatDoNotFitAreRefusedAndChangeNothing(t *testing.T) {
 	// web-1.3 is ready, web-2.3 starting, db-1.3 draining, worker-1.3 failed.
 	base := func(t *testing.T) *log {

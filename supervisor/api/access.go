@@ -65,27 +65,27 @@ type Access struct{ Client *Client }
 
 // WhoAmI returns the identity and role under which the daemon serves the client.
 func (a Access) WhoAmI(ctx context.Context) (Identity, error) {
-	return get[Identity](ctx, a.Client, "v1/whoami", nil)
+	return a.Client.get[Identity](ctx, "v1/whoami", nil)
 }
 
 // Tokens lists the API tokens without their secrets.
 func (a Access) Tokens(ctx context.Context) (AccessTokens, error) {
-	return get[AccessTokens](ctx, a.Client, "v1/api-tokens", nil)
+	return a.Client.get[AccessTokens](ctx, "v1/api-tokens", nil)
 }
 
 // CreateToken creates an API token and returns it with its secret.
 func (a Access) CreateToken(ctx context.Context, t CreateAccessToken) (AccessToken, error) {
-	return send[AccessToken](ctx, a.Client, http.MethodPost, "v1/api-tokens", t)
+	return a.Client.send[AccessToken](ctx, http.MethodPost, "v1/api-tokens", t)
 }
 
 // RevokeToken revokes an API token and returns the remaining tokens.
 func (a Access) RevokeToken(ctx context.Context, name string) (AccessTokens, error) {
-	return send[AccessTokens](ctx, a.Client, http.MethodDelete, "v1/api-tokens/"+url.PathEscape(name), struct{}{})
+	return a.Client.send[AccessTokens](ctx, http.MethodDelete, "v1/api-tokens/"+url.PathEscape(name), struct{}{})
 }
 
 // SignOutBrowsers ends all browser sessions on all hosts.
 func (a Access) SignOutBrowsers(ctx context.Context) error {
-	_, err := send[struct{}](ctx, a.Client, http.MethodDelete, "v1/sign-ins", struct{}{})
+	_, err := a.Client.send[struct{}](ctx, http.MethodDelete, "v1/sign-ins", struct{}{})
 	return err
 }
 
@@ -111,7 +111,7 @@ func GetAudit(ctx context.Context, c *Client, q AuditQuery) (Audit, error) {
 	if !q.Since.IsZero() {
 		values.Set("since", q.Since.UTC().Format(time.RFC3339Nano))
 	}
-	return get[Audit](ctx, c, "v1/audit", values)
+	return c.get[Audit](ctx, "v1/audit", values)
 }
 
 // SignInCode is the response to POST /v1/sign-in/code. A browser can use the
@@ -137,5 +137,5 @@ type SignedIn struct {
 
 // SignInCodeFrom requests a browser sign-in code from the daemon.
 func SignInCodeFrom(ctx context.Context, c *Client) (SignInCode, error) {
-	return send[SignInCode](ctx, c, http.MethodPost, "v1/sign-in/code", struct{}{})
+	return c.send[SignInCode](ctx, http.MethodPost, "v1/sign-in/code", struct{}{})
 }

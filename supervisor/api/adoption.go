@@ -55,27 +55,27 @@ func (c *Client) Adoptions(ctx context.Context, named map[string]string) (Adopti
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		q.Add("container", name+"="+named[name])
 	}
-	return get[Adoptions](ctx, c, "v1/takeover", q)
+	return c.get[Adoptions](ctx, "v1/takeover", q)
 }
 
 // Adopt turns existing containers into instances.
 func (c *Client) Adopt(ctx context.Context, a Adopt) (Adoptions, error) {
-	return send[Adoptions](ctx, c, http.MethodPost, "v1/takeover/adopt", a)
+	return c.send[Adoptions](ctx, http.MethodPost, "v1/takeover/adopt", a)
 }
 
 // FinishAdoption allows adopted containers to be replaced with managed
 // containers. It may block until their images have been pulled.
 func (c *Client) FinishAdoption(ctx context.Context, d Decide) (Adoptions, error) {
-	return postWithoutTimeout[Adoptions](ctx, c, "v1/takeover/finish", d)
+	return c.postWithoutTimeout[Adoptions](ctx, "v1/takeover/finish", d)
 }
 
 // ReturnAdopted stops managing adopted containers and returns them to their
 // previous owner.
 func (c *Client) ReturnAdopted(ctx context.Context, d Decide) (Adoptions, error) {
-	return send[Adoptions](ctx, c, http.MethodPost, "v1/takeover/return", d)
+	return c.send[Adoptions](ctx, http.MethodPost, "v1/takeover/return", d)
 }
 
 // IgnoreForeign allows services to start alongside their unmanaged containers.
 func (c *Client) IgnoreForeign(ctx context.Context, d Decide) (Adoptions, error) {
-	return send[Adoptions](ctx, c, http.MethodPost, "v1/takeover/ignore", d)
+	return c.send[Adoptions](ctx, http.MethodPost, "v1/takeover/ignore", d)
 }

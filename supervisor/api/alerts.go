@@ -62,16 +62,16 @@ type NotifyResult struct {
 
 // GetAlerts returns the raised alerts.
 func GetAlerts(ctx context.Context, c *Client) (Alerts, error) {
-	return get[Alerts](ctx, c, "v1/alerts", nil)
+	return c.get[Alerts](ctx, "v1/alerts", nil)
 }
 
 // SilenceAlerts suppresses notifications about a subject for a while.
 func SilenceAlerts(ctx context.Context, c *Client, s Silence) (Alerts, error) {
-	return send[Alerts](ctx, c, http.MethodPost, "v1/silences", s)
+	return c.send[Alerts](ctx, http.MethodPost, "v1/silences", s)
 }
 
 // TestNotifications sends a test notification to a receiver, or to all if
 // receiver is empty.
 func TestNotifications(ctx context.Context, c *Client, receiver string) (NotifyResults, error) {
-	return postWithoutTimeout[NotifyResults](ctx, c, "v1/notify/test", NotifyTest{receiver})
+	return c.postWithoutTimeout[NotifyResults](ctx, "v1/notify/test", NotifyTest{receiver})
 }

@@ -125,12 +125,12 @@ type Reconciliation struct {
 // ReconcileBackups declares this cluster the only one that uses its backup targets, so that
 // deletions resume.
 func (c *Client) ReconcileBackups(ctx context.Context, a BackupAcknowledgment) (Reconciliation, error) {
-	return send[Reconciliation](ctx, c, http.MethodPost, "v1/backups/reconcile", a)
+	return c.send[Reconciliation](ctx, http.MethodPost, "v1/backups/reconcile", a)
 }
 
 // StoredBackups returns the backups in a location, including those of other clusters.
 func (c *Client) StoredBackups(ctx context.Context, location string) (exchange.StoredBackups, error) {
-	return get[exchange.StoredBackups](ctx, c, "v1/backups/stored", url.Values{"location": {location}})
+	return c.get[exchange.StoredBackups](ctx, "v1/backups/stored", url.Values{"location": {location}})
 }
 
 // ContinuousBackup is the status of a service's continuous backup.

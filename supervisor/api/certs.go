@@ -105,21 +105,21 @@ type Rehearsed struct {
 
 // Certs returns the status of the certificates.
 func (c *Client) Certs(ctx context.Context) (Certs, error) {
-	return get[Certs](ctx, c, "v1/certs", nil)
+	return c.get[Certs](ctx, "v1/certs", nil)
 }
 
 // RenewCert orders a certificate now instead of at its next attempt.
 func (c *Client) RenewCert(ctx context.Context, name string) (Cert, error) {
-	return send[Cert](ctx, c, http.MethodPost, "v1/certs/"+url.PathEscape(name)+"/renew", struct{}{})
+	return c.send[Cert](ctx, http.MethodPost, "v1/certs/"+url.PathEscape(name)+"/renew", struct{}{})
 }
 
 // ImportCert imports a certificate and its key for a hostname.
 func (c *Client) ImportCert(ctx context.Context, name string, body ImportCert) (Cert, error) {
-	return send[Cert](ctx, c, http.MethodPost, "v1/certs/"+url.PathEscape(name)+"/import", body)
+	return c.send[Cert](ctx, http.MethodPost, "v1/certs/"+url.PathEscape(name)+"/import", body)
 }
 
 // Rehearse places test orders from each host, which takes a few seconds for
 // each.
 func (c *Client) Rehearse(ctx context.Context, names []string) (Rehearsed, error) {
-	return postWithoutTimeout[Rehearsed](ctx, c, "v1/certs/rehearse", Rehearse{Names: names})
+	return c.postWithoutTimeout[Rehearsed](ctx, "v1/certs/rehearse", Rehearse{Names: names})
 }

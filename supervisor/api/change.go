@@ -36,7 +36,7 @@ const (
 // Operate requests an operation on a service and returns once the cluster has
 // accepted it. Its errors are the same as for Scale.
 func Operate(ctx context.Context, c *Client, o Operation, service, by string) (Operated, error) {
-	return send[Operated](ctx, c, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/"+string(o), Operator{By: by})
+	return c.send[Operated](ctx, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/"+string(o), Operator{By: by})
 }
 
 // JobOrder is the body of POST /v1/services/{name}/run.
@@ -73,5 +73,5 @@ type Caches struct{ Client *Client }
 // Purge removes cached responses of a service. Its errors are the same as for
 // Scale.
 func (c Caches) Purge(ctx context.Context, service, path string) (Purged, error) {
-	return postWithoutTimeout[Purged](ctx, c.Client, "v1/services/"+url.PathEscape(service)+"/purge", Purge{path})
+	return c.Client.postWithoutTimeout[Purged](ctx, "v1/services/"+url.PathEscape(service)+"/purge", Purge{path})
 }

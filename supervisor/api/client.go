@@ -128,92 +128,92 @@ func (c *Client) Close() {
 // Liveness queries whether the daemon's loop is making progress. A stalled loop
 // is not an error.
 func (c *Client) Liveness(ctx context.Context) (Liveness, error) {
-	return get[Liveness](ctx, c, "health", nil)
+	return c.get[Liveness](ctx, "health", nil)
 }
 
 // Monitoring returns the health of the host and its dependencies. An unhealthy
 // result is not an error.
 func (c *Client) Monitoring(ctx context.Context) (Monitoring, error) {
-	return get[Monitoring](ctx, c, "admin/monitoring/health", nil)
+	return c.get[Monitoring](ctx, "admin/monitoring/health", nil)
 }
 
 // MonitoringHistory returns the health reports of the last hour.
 func (c *Client) MonitoringHistory(ctx context.Context) (MonitoringHistory, error) {
-	return get[MonitoringHistory](ctx, c, "admin/monitoring/health/history", nil)
+	return c.get[MonitoringHistory](ctx, "admin/monitoring/health/history", nil)
 }
 
 // SystemMetrics returns the resource usage of the host and the instances.
 func (c *Client) SystemMetrics(ctx context.Context) (SystemMetrics, error) {
-	return get[SystemMetrics](ctx, c, "admin/monitoring/system/metrics", nil)
+	return c.get[SystemMetrics](ctx, "admin/monitoring/system/metrics", nil)
 }
 
 // Status returns an overview of the cluster.
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	return get[Status](ctx, c, "v1/status", nil)
+	return c.get[Status](ctx, "v1/status", nil)
 }
 
 // Hosts returns the cluster's hosts.
 func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
-	return get[Hosts](ctx, c, "v1/hosts", nil)
+	return c.get[Hosts](ctx, "v1/hosts", nil)
 }
 
 // Services returns all services.
 func (c *Client) Services(ctx context.Context) (Services, error) {
-	return get[Services](ctx, c, "v1/services", nil)
+	return c.get[Services](ctx, "v1/services", nil)
 }
 
 // Service returns the named service, or ErrNotFound.
 func (c *Client) Service(ctx context.Context, name string) (ServiceDetail, error) {
-	return get[ServiceDetail](ctx, c, "v1/services/"+url.PathEscape(name), nil)
+	return c.get[ServiceDetail](ctx, "v1/services/"+url.PathEscape(name), nil)
 }
 
 // Instances returns all instances.
 func (c *Client) Instances(ctx context.Context) (Instances, error) {
-	return get[Instances](ctx, c, "v1/instances", nil)
+	return c.get[Instances](ctx, "v1/instances", nil)
 }
 
 // Instance returns the instance with the given name or ID, or ErrNotFound.
 func (c *Client) Instance(ctx context.Context, name string) (Instance, error) {
-	return get[Instance](ctx, c, "v1/instances/"+url.PathEscape(name), nil)
+	return c.get[Instance](ctx, "v1/instances/"+url.PathEscape(name), nil)
 }
 
 // InstanceHistory returns an instance's recorded resource usage between two
 // times.
 func (c *Client) InstanceHistory(ctx context.Context, name string, from, to time.Time) (InstanceHistory, error) {
 	q := url.Values{"from": {from.Format(time.RFC3339Nano)}, "to": {to.Format(time.RFC3339Nano)}}
-	return get[InstanceHistory](ctx, c, "v1/instances/"+url.PathEscape(name)+"/history", q)
+	return c.get[InstanceHistory](ctx, "v1/instances/"+url.PathEscape(name)+"/history", q)
 }
 
 // Decisions returns the reason for each service's instance count.
 func (c *Client) Decisions(ctx context.Context) (Decisions, error) {
-	return get[Decisions](ctx, c, "v1/decisions", nil)
+	return c.get[Decisions](ctx, "v1/decisions", nil)
 }
 
 // Decision returns the reason for one service's instance count, or ErrNotFound.
 func (c *Client) Decision(ctx context.Context, service string) (Explanation, error) {
-	return get[Explanation](ctx, c, "v1/decisions/"+url.PathEscape(service), nil)
+	return c.get[Explanation](ctx, "v1/decisions/"+url.PathEscape(service), nil)
 }
 
 // LatestEvents returns the most recent events, up to limit.
 func (c *Client) LatestEvents(ctx context.Context, limit int) (Events, error) {
-	return get[Events](ctx, c, "v1/events", url.Values{"limit": {strconv.Itoa(limit)}})
+	return c.get[Events](ctx, "v1/events", url.Values{"limit": {strconv.Itoa(limit)}})
 }
 
 // EventsAfter returns the first events after a sequence number, up to limit.
 func (c *Client) EventsAfter(ctx context.Context, after uint64, limit int) (Events, error) {
-	return get[Events](ctx, c, "v1/events", url.Values{"after": {strconv.FormatUint(after, 10)}, "limit": {strconv.Itoa(limit)}})
+	return c.get[Events](ctx, "v1/events", url.Values{"after": {strconv.FormatUint(after, 10)}, "limit": {strconv.Itoa(limit)}})
 }
 
 // Scale sets a service's instance count manually. A nil count resumes
 // autoscaling. Scale fails with ErrNotFound, ErrRefused, ErrForbidden or
 // ErrUnavailable.
 func (c *Client) Scale(ctx context.Context, service string, count *int) (Service, error) {
-	return send[Service](ctx, c, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/scale", Scale{Count: count})
+	return c.send[Service](ctx, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/scale", Scale{Count: count})
 }
 
 // RunJob starts an additional run of a job.
 func RunJob(ctx context.Context, c *Client, service string, order JobOrder) (JobBegun, error) {
-	return send[JobBegun](ctx, c, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/run", order)
+	return c.send[JobBegun](ctx, http.MethodPost, "v1/services/"+url.PathEscape(service)+"/run", order)
 }
 
 func (c *Client) request(ctx context.Context, method, path string, q url.Values, body io.Reader) (*http.Request, error) {
@@ -237,16 +237,16 @@ func (c *Client) request(ctx context.Context, method, path string, q url.Values,
 }
 
 // get sends a GET request and decodes the response.
-func get[T any](ctx context.Context, c *Client, path string, q url.Values) (T, error) {
+func (c *Client) get[T any](ctx context.Context, path string, q url.Values) (T, error) {
 	r, err := c.request(ctx, http.MethodGet, path, q, nil)
 	if err != nil {
 		var zero T
 		return zero, err
 	}
-	return roundTrip[T](c, r)
+	return c.roundTrip[T](r)
 }
 
-func roundTrip[T any](c *Client, r *http.Request) (answer T, err error) {
+func (c *Client) roundTrip[T any](r *http.Request) (answer T, err error) {
 	response, err := c.do(r)
 	if err != nil {
 		return answer, err
@@ -332,17 +332,17 @@ func (e *UnreachableError) Hint() string {
 
 // Series returns recorded metrics. See package series for the query parameters.
 func Series(ctx context.Context, c *Client, query url.Values) (series.Answer, error) {
-	return get[series.Answer](ctx, c, "v1/series", query)
+	return c.get[series.Answer](ctx, "v1/series", query)
 }
 
 // DecidedAt returns the scaling decision for a service at a given time, and
 // what would have changed that decision.
 func DecidedAt(ctx context.Context, c *Client, service string, at time.Time) (series.Past, error) {
-	return get[series.Past](ctx, c, "v1/decisions/"+url.PathEscape(service)+"/at", url.Values{"time": {at.UTC().Format(time.RFC3339Nano)}})
+	return c.get[series.Past](ctx, "v1/decisions/"+url.PathEscape(service)+"/at", url.Values{"time": {at.UTC().Format(time.RFC3339Nano)}})
 }
 
 // Replay reruns the recorded scaling decisions between two times.
 func Replay(ctx context.Context, c *Client, service string, from, to time.Time) (exchange.Replayed, error) {
 	q := url.Values{"from": {from.UTC().Format(time.RFC3339Nano)}, "to": {to.UTC().Format(time.RFC3339Nano)}}
-	return get[exchange.Replayed](ctx, c, "v1/decisions/"+url.PathEscape(service)+"/replay", q)
+	return c.get[exchange.Replayed](ctx, "v1/decisions/"+url.PathEscape(service)+"/replay", q)
 }

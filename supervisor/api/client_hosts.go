@@ -12,14 +12,14 @@ import (
 
 // Host returns the named host, or ErrNotFound.
 func (c *Client) Host(ctx context.Context, name string) (Host, error) {
-	return get[Host](ctx, c, "v1/hosts/"+url.PathEscape(name), nil)
+	return c.get[Host](ctx, "v1/hosts/"+url.PathEscape(name), nil)
 }
 
 // DrainHost excludes a host from placement and moves its movable instances to
 // other hosts. Like all calls that make changes, it fails with ErrNotFound,
 // ErrRefused, ErrForbidden or ErrUnavailable.
 func (c *Client) DrainHost(ctx context.Context, name string) (Host, error) {
-	return send[Host](ctx, c, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/drain", struct{}{})
+	return c.send[Host](ctx, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/drain", struct{}{})
 }
 
 // DrainHostPermanently is DrainHost for a host that will be removed. Its standbys and WAL receivers move too.
@@ -29,22 +29,22 @@ func (c *Client) DrainHostPermanently(ctx context.Context, name string) (Host, e
 		return Host{}, err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	return roundTrip[Host](c, r)
+	return c.roundTrip[Host](r)
 }
 
 // ResumeHost makes a drained host available for placement again.
 func (c *Client) ResumeHost(ctx context.Context, name string) (Host, error) {
-	return send[Host](ctx, c, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/resume", struct{}{})
+	return c.send[Host](ctx, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/resume", struct{}{})
 }
 
 // RemoveHost permanently removes a host from the cluster.
 func (c *Client) RemoveHost(ctx context.Context, name string, how RemoveHost) (Host, error) {
-	return send[Host](ctx, c, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/remove", how)
+	return c.send[Host](ctx, http.MethodPost, "v1/hosts/"+url.PathEscape(name)+"/remove", how)
 }
 
 // RehearsePool starts a rehearsal, in which the host pool creates, checks and deletes one machine.
 func (c *Client) RehearsePool(ctx context.Context) (PoolRehearsal, error) {
-	return send[PoolRehearsal](ctx, c, http.MethodPost, "v1/hosts/rehearse", struct{}{})
+	return c.send[PoolRehearsal](ctx, http.MethodPost, "v1/hosts/rehearse", struct{}{})
 }
 
 // RehearsePoolAndKeep is RehearsePool, except that the machine is kept for state.KeepMachineFor.
@@ -54,7 +54,7 @@ func (c *Client) RehearsePoolAndKeep(ctx context.Context) (PoolRehearsal, error)
 		return PoolRehearsal{}, err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	return roundTrip[PoolRehearsal](c, r)
+	return c.roundTrip[PoolRehearsal](r)
 }
 
 // Admissions provides the client calls for join tokens and host certificates.
@@ -62,31 +62,31 @@ type Admissions struct{ Client *Client }
 
 // Tokens lists the join tokens.
 func (a Admissions) Tokens(ctx context.Context) (Tokens, error) {
-	return get[Tokens](ctx, a.Client, "v1/tokens", nil)
+	return a.Client.get[Tokens](ctx, "v1/tokens", nil)
 }
 
 // CreateToken creates a join token.
 func (a Admissions) CreateToken(ctx context.Context, t CreateToken) (NewToken, error) {
-	return send[NewToken](ctx, a.Client, http.MethodPost, "v1/tokens", t)
+	return a.Client.send[NewToken](ctx, http.MethodPost, "v1/tokens", t)
 }
 
 // RevokeToken revokes a join token.
 func (a Admissions) RevokeToken(ctx context.Context, id string) (Tokens, error) {
-	return send[Tokens](ctx, a.Client, http.MethodDelete, "v1/tokens/"+url.PathEscape(id), struct{}{})
+	return a.Client.send[Tokens](ctx, http.MethodDelete, "v1/tokens/"+url.PathEscape(id), struct{}{})
 }
 
 // Certificates lists the host certificates.
 func (a Admissions) Certificates(ctx context.Context) (HostCertificates, error) {
-	return get[HostCertificates](ctx, a.Client, "v1/host-certificates", nil)
+	return a.Client.get[HostCertificates](ctx, "v1/host-certificates", nil)
 }
 
 // RevokeCertificate revokes a host certificate.
 func (a Admissions) RevokeCertificate(ctx context.Context, serial string) (HostCertificates, error) {
-	return send[HostCertificates](ctx, a.Client, http.MethodDelete, "v1/host-certificates/"+url.PathEscape(serial), struct{}{})
+	return a.Client.send[HostCertificates](ctx, http.MethodDelete, "v1/host-certificates/"+url.PathEscape(serial), struct{}{})
 }
 
 // send sends a request with a JSON body and decodes the response.
-func send[T any](ctx context.Context, c *Client, method, path string, body any) (T, error) {
+func (c *Client) send[T any](ctx context.Context, method, path string, body any) (T, error) {
 	var zero T
 	data, err := json.Marshal(body)
 	if err != nil {
@@ -97,5 +97,5 @@ func send[T any](ctx context.Context, c *Client, method, path string, body any) 
 		return zero, err
 	}
 	r.Header.Set("Content-Type", "application/json")
-	return roundTrip[T](c, r)
+	return c.roundTrip[T](r)
 }

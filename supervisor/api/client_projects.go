@@ -41,18 +41,18 @@ func (c *Client) withFlag(name string) *Client {
 
 // Projects lists the projects that the caller may see.
 func (c *Client) Projects(ctx context.Context) (Projects, error) {
-	return get[Projects](ctx, c, "v1/projects", nil)
+	return c.get[Projects](ctx, "v1/projects", nil)
 }
 
 // ProjectKind reports whether a deploy under a name is a preview. The project need not exist.
 func (c *Client) ProjectKind(ctx context.Context, name string) (ProjectKind, error) {
-	return get[ProjectKind](ctx, c, "v1/projects/"+url.PathEscape(name)+"/kind", nil)
+	return c.get[ProjectKind](ctx, "v1/projects/"+url.PathEscape(name)+"/kind", nil)
 }
 
 // RemoveProject starts the removal of a side project. The removal has finished when Projects
 // omits the project or reports ProjectRemoved.
 func (c *Client) RemoveProject(ctx context.Context, name string, how RemoveProject) (Project, error) {
-	return send[Project](ctx, c, http.MethodPost, "v1/projects/"+url.PathEscape(name)+"/remove", how)
+	return c.send[Project](ctx, http.MethodPost, "v1/projects/"+url.PathEscape(name)+"/remove", how)
 }
 
 // projectQuery returns the parameters that the client adds to its requests.

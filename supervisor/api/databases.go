@@ -49,7 +49,7 @@ type SwitchOrder struct {
 
 // Switch starts making a service's standby its primary.
 func (d Data) Switch(ctx context.Context, service string, o SwitchOrder) (Standby, error) {
-	return postInTurn[Standby](ctx, d.Client, "v1/services/"+url.PathEscape(service)+"/switch", o)
+	return d.Client.postInTurn[Standby](ctx, "v1/services/"+url.PathEscape(service)+"/switch", o)
 }
 
 // Databases is the response to GET /v1/databases.

@@ -121,12 +121,12 @@ type Readiness struct {
 // Readiness returns the services that lack instances, or whose job has not completed. waited is how long the
 // caller has been waiting for them.
 func (c *Client) Readiness(ctx context.Context, waited time.Duration) (Readiness, error) {
-	return get[Readiness](ctx, c, "v1/readiness", url.Values{"waited": {waited.String()}})
+	return c.get[Readiness](ctx, "v1/readiness", url.Values{"waited": {waited.String()}})
 }
 
 // BrokenPages is like Readiness for the sites whose front page fails. It blocks until they have responded.
 func (c *Client) BrokenPages(ctx context.Context, waited time.Duration) (Readiness, error) {
 	waiting, end := withoutResponseTimeout(c)
 	defer end()
-	return get[Readiness](ctx, waiting, "v1/readiness/pages", url.Values{"waited": {waited.String()}})
+	return waiting.get[Readiness](ctx, "v1/readiness/pages", url.Values{"waited": {waited.String()}})
 }

@@ -21,11 +21,11 @@ type (
 
 // DryRun returns what a deploy would change.
 func (c *Client) DryRun(ctx context.Context, d Deploy) (Diff, error) {
-	return postWithoutTimeout[Diff](ctx, c, "v1/deploy/dry-run", d)
+	return c.postWithoutTimeout[Diff](ctx, "v1/deploy/dry-run", d)
 }
 
 // Diff compares two retained revisions. If from is the active revision, the result
 // includes the effect of a rollback.
 func (c *Client) Diff(ctx context.Context, from, to uint64) (Diff, error) {
-	return get[Diff](ctx, c, fmt.Sprintf("v1/revisions/%d/diff/%d", from, to), nil)
+	return c.get[Diff](ctx, fmt.Sprintf("v1/revisions/%d/diff/%d", from, to), nil)
 }

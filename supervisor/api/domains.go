@@ -38,10 +38,10 @@ type CustomerDomains struct{ Client *Client }
 
 // Get returns the status of a domain, or ErrNotFound if the application does not list it.
 func (c CustomerDomains) Get(ctx context.Context, name string) (Domain, error) {
-	return get[Domain](ctx, c.Client, "v1/domains/"+url.PathEscape(name), nil)
+	return c.Client.get[Domain](ctx, "v1/domains/"+url.PathEscape(name), nil)
 }
 
 // Acknowledge allows the removal of the names that have left the list together.
 func (c CustomerDomains) Acknowledge(ctx context.Context) (Domains, error) {
-	return send[Domains](ctx, c.Client, http.MethodPost, "v1/domains/acknowledge", struct{}{})
+	return c.Client.send[Domains](ctx, http.MethodPost, "v1/domains/acknowledge", struct{}{})
 }

@@ -78,5 +78,5 @@ func (c *Client) FindEvents(ctx context.Context, f EventFilter, after *uint64, l
 	if after != nil {
 		values.Set("after", strconv.FormatUint(*after, 10))
 	}
-	return get[Events](ctx, c, "v1/events", values)
+	return c.get[Events](ctx, "v1/events", values)
 }

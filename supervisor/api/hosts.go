@@ -84,5 +84,5 @@ type HelperRenewal struct {
 // RenewHelpers replaces the outdated helper containers of the host that receives the request, except if that
 // would affect an application's connections or risk a failover. It returns when the host is done.
 func (c *Client) RenewHelpers(ctx context.Context) (HelperRenewal, error) {
-	return postWithoutTimeout[HelperRenewal](ctx, c, "v1/helpers/renew", struct{}{})
+	return c.postWithoutTimeout[HelperRenewal](ctx, "v1/helpers/renew", struct{}{})
 }

@@ -83,10 +83,10 @@ type MaintenanceOrder struct {
 
 // Maintenance returns the current or last round of maintenance.
 func (c *Client) Maintenance(ctx context.Context) (Maintenance, error) {
-	return get[Maintenance](ctx, c, "v1/maintenance", nil)
+	return c.get[Maintenance](ctx, "v1/maintenance", nil)
 }
 
 // Maintain starts, plans or cancels a round of maintenance.
 func (c *Client) Maintain(ctx context.Context, o MaintenanceOrder) (Maintenance, error) {
-	return send[Maintenance](ctx, c, http.MethodPost, "v1/maintenance", o)
+	return c.send[Maintenance](ctx, http.MethodPost, "v1/maintenance", o)
 }

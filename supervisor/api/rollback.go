@@ -72,7 +72,7 @@ func (c *Client) PlanRollback(ctx context.Context, r Rollback) (RollbackPlan, er
 	if ids := r.BackupIDs(); len(ids) > 0 {
 		query.Set("backups", strings.Join(ids, ","))
 	}
-	return get[RollbackPlan](ctx, c, "v1/rollback/plan", query)
+	return c.get[RollbackPlan](ctx, "v1/rollback/plan", query)
 }
 
 // PreparedRollback is a rollback with data that loads its copies before it changes the revision.

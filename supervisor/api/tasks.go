@@ -63,7 +63,7 @@ type Canceled struct {
 
 // Cancel cancels a restore, a move or a rollback with data that has not committed.
 func (d Data) Cancel(ctx context.Context, k Cancel) (Canceled, error) {
-	return send[Canceled](ctx, d.Client, http.MethodPost, "v1/cancel", k)
+	return d.Client.send[Canceled](ctx, http.MethodPost, "v1/cancel", k)
 }
 
 // WithoutWaiting returns a client whose backups, restores, moves and switches do not wait for other
@@ -75,13 +75,13 @@ func (c *Client) WithoutWaiting() *Client {
 }
 
 // postInTurn sends a request that may have to wait for another operation.
-func postInTurn[T TaskAnswer | Standby](ctx context.Context, c *Client, path string, body any) (T, error) {
+func (c *Client) postInTurn[T TaskAnswer | Standby](ctx context.Context, path string, body any) (T, error) {
 	if c.wait == "false" {
-		return send[T](ctx, c, http.MethodPost, path, body)
+		return c.send[T](ctx, http.MethodPost, path, body)
 	}
 	ctx, cancel := context.WithTimeout(ctx, exchange.TurnLimit+responseHeaderTimeout)
 	defer cancel()
 	copied := *c
 	copied.wait = "true"
-	return postWithoutTimeout[T](ctx, &copied, path, body)
+	return copied.postWithoutTimeout[T](ctx, path, body)
 }

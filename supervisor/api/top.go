@@ -33,5 +33,5 @@ type TopRow struct {
 
 // Top ranks a service's recent requests by route, agent or client.
 func (c *Client) Top(ctx context.Context, service, by string) (Top, error) {
-	return get[Top](ctx, c, "v1/services/"+url.PathEscape(service)+"/top", url.Values{"by": {by}})
+	return c.get[Top](ctx, "v1/services/"+url.PathEscape(service)+"/top", url.Values{"by": {by}})
 }

@@ -36,7 +36,7 @@ type ImageUploaded struct {
 
 // CheckImage returns the daemon's platform and what it has of an image.
 func (c *Client) CheckImage(ctx context.Context, q ImageQuery) (ImageCheck, error) {
-	return postWithoutTimeout[ImageCheck](ctx, c, "v1/images/check", q)
+	return c.postWithoutTimeout[ImageCheck](ctx, "v1/images/check", q)
 }
 
 // UploadImage sends an image to the daemon's host. See POST /v1/images for the format.
@@ -48,5 +48,5 @@ func (c *Client) UploadImage(ctx context.Context, name string, stream io.Reader)
 	r.Header.Set("Content-Type", exchange.MediaBinary)
 	waiting, end := withoutResponseTimeout(c)
 	defer end()
-	return roundTrip[ImageUploaded](waiting, r)
+	return waiting.roundTrip[ImageUploaded](r)
 }

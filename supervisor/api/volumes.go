@@ -89,11 +89,11 @@ func (all Volumes) Find(f ForgetVolume) (Volume, error) {
 
 // Volumes lists the storage that services use or have used.
 func (c *Client) Volumes(ctx context.Context) (Volumes, error) {
-	return get[Volumes](ctx, c, "v1/volumes", nil)
+	return c.get[Volumes](ctx, "v1/volumes", nil)
 }
 
 // ForgetVolume removes the record of a volume, but not its data, and returns the
 // remaining volumes.
 func (c *Client) ForgetVolume(ctx context.Context, f ForgetVolume) (Volumes, error) {
-	return send[Volumes](ctx, c, http.MethodPost, "v1/volumes/forget", f)
+	return c.send[Volumes](ctx, http.MethodPost, "v1/volumes/forget", f)
 }

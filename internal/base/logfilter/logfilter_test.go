@@ -21,9 +21,9 @@ func TestLevelOfALine(t *testing.T) {
 		`[WARNING] deprecated`:                                              warnLevel,
 		`Error: Cannot find module 'x'`:                                     errorLevel,
 		`INFO:     Application startup complete.`:                           infoLevel,
-		`GET /error 200`:                                                    0,
-		`no error was found`:                                                0,
-		`    at Object.<anonymous> (/app/index.js:1:7)`:                     0,
+		`GET /error 200`:     0,
+		`no error was found`: 0,
+		`    at Object.<anonymous> (/app/index.js:1:7)`: 0,
 		``: 0,
 	} {
 		if got := levelOf(line); got != want {

@@ -17,12 +17,12 @@ type Call[In, Out any] string
 
 // Call calls the host at address.
 func (k Call[In, Out]) Call(ctx context.Context, c *Client, address string, in In) (Out, error) {
-	return call[In, Out](ctx, c, address, string(k), encodingJSON, in)
+	return c.call[In, Out](ctx, address, string(k), encodingJSON, in)
 }
 
 // Serve makes s respond to the call with f, which must be safe for concurrent use.
 func (k Call[In, Out]) Serve(s *Server, f func(context.Context, In) (Out, error)) {
-	serve(s, string(k), f)
+	s.serve(string(k), f)
 }
 
 // Bulk is like Call, for measurements. They are CBOR, because decoding their JSON would take most of the leader's time.
@@ -30,12 +30,12 @@ type Bulk[In, Out any] string
 
 // Call calls the host at address.
 func (k Bulk[In, Out]) Call(ctx context.Context, c *Client, address string, in In) (Out, error) {
-	return call[In, Out](ctx, c, address, string(k), encodingCBOR, in)
+	return c.call[In, Out](ctx, address, string(k), encodingCBOR, in)
 }
 
 // Serve is like [Call.Serve].
 func (k Bulk[In, Out]) Serve(s *Server, f func(context.Context, In) (Out, error)) {
-	serve(s, string(k), f)
+	s.serve(string(k), f)
 }
 
 // handler is the function behind a Call or a Bulk.
@@ -68,7 +68,7 @@ func answerOf[T any](value T, err error) answer[T] {
 	return a
 }
 
-func serve[In, Out any](s *Server, name string, f handler[In, Out]) {
+func (s *Server) serve[In, Out any](name string, f handler[In, Out]) {
 	s.add(name, f, func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		var out Out
@@ -96,10 +96,10 @@ func (s *Server) respond(w http.ResponseWriter, r *http.Request, e encoding, bod
 	}
 }
 
-func call[In, Out any](ctx context.Context, c *Client, address, name string, e encoding, in In) (out Out, err error) {
+func (c *Client) call[In, Out any](ctx context.Context, address, name string, e encoding, in In) (out Out, err error) {
 	if c.link != nil {
 		var result Out
-		err := deliver(ctx, c, address, name, func(ctx context.Context, f handler[In, Out]) (err error) {
+		err := c.deliver(ctx, address, name, func(ctx context.Context, f handler[In, Out]) (err error) {
 			result, err = f(ctx, in)
 			return err
 		})
@@ -108,14 +108,14 @@ func call[In, Out any](ctx context.Context, c *Client, address, name string, e e
 		}
 		return result, nil
 	}
-	response, err := post(ctx, c, address, name, e, in)
+	response, err := c.post(ctx, address, name, e, in)
 	if err != nil {
 		return out, err
 	}
 	return result[Out](address, response)
 }
 
-func post[In any](ctx context.Context, c *Client, address, name string, e encoding, in In) (*http.Response, error) {
+func (c *Client) post[In any](ctx context.Context, address, name string, e encoding, in In) (*http.Response, error) {
 	if address == "" {
 		return nil, fmt.Errorf("call %s: the host is not in the cluster, or has no cluster address", name)
 	}

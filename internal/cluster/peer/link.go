@@ -15,7 +15,7 @@ type Link func(ctx context.Context, address string, serve func(*Server) error) e
 func NewLinkedClient(self string, link Link) *Client { return &Client{self: self, link: link} }
 
 // deliver passes the handler of a call on the host at address to use.
-func deliver[Handler any](ctx context.Context, c *Client, address, name string, use func(context.Context, Handler) error) error {
+func (c *Client) deliver[Handler any](ctx context.Context, address, name string, use func(context.Context, Handler) error) error {
 	return c.link(ctx, address, func(s *Server) error {
 		f, served := s.direct[name].(Handler)
 		if !served {

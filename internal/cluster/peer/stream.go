@@ -45,9 +45,9 @@ const rehearsalWriteTimeout = time.Minute
 // Call calls the host at address.
 func (k Stream[In]) Call(ctx context.Context, c *Client, address string, in In, stdout, stderr io.Writer) error {
 	if c.link != nil {
-		return deliver(ctx, c, address, string(k), func(ctx context.Context, f streamHandler[In]) error { return f(ctx, in, stdout, stderr) })
+		return c.deliver(ctx, address, string(k), func(ctx context.Context, f streamHandler[In]) error { return f(ctx, in, stdout, stderr) })
 	}
-	response, err := post(ctx, c, address, string(k), encodingJSON, in)
+	response, err := c.post(ctx, address, string(k), encodingJSON, in)
 	if err == nil {
 		err = readStreams(address, response, stdout, stderr)
 	}

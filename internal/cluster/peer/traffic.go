@@ -56,10 +56,10 @@ func unpackTraffic(data []byte) (map[string]accesslog.Counts, error) {
 		for class := range c.Classes {
 			c.Classes[class] = u.number()
 		}
-		c.Clients = unpackList(&u, &clients)
-		c.Buckets = unpackList(&u, &buckets)
-		c.Abandoned = unpackList(&u, &buckets)
-		c.Fine = unpackList(&u, &buckets)
+		c.Clients = u.unpackList(&clients)
+		c.Buckets = u.unpackList(&buckets)
+		c.Abandoned = u.unpackList(&buckets)
+		c.Fine = u.unpackList(&buckets)
 		if all.bad = all.bad || u.bad; all.bad {
 			break
 		}
@@ -72,7 +72,7 @@ func unpackTraffic(data []byte) (map[string]accesslog.Counts, error) {
 }
 
 // unpackList reads a list into memory that it takes from free.
-func unpackList[T uint32 | uint64](u *unpacker, free *[]T) []T {
+func (u *unpacker) unpackList[T uint32 | uint64](free *[]T) []T {
 	n := u.length()
 	if n == 0 {
 		return nil

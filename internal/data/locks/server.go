@@ -148,7 +148,7 @@ func (p database) TableName(ctx context.Context, t Table) (string, error) {
 	var uri strings.Builder
 	uri.WriteString("postgresql:///")
 	for _, b := range []byte(t.Database) {
-		uri.WriteString(fmt.Sprintf("%%%02X", b))
+		fmt.Fprintf(&uri, "%%%02X", b)
 	}
 	out, err := p.query(ctx, fmt.Sprintf("\\connect -reuse-previous=on %s\nSELECT '%d'::pg_catalog.regclass;", uri.String(), t.OID))
 	if err != nil {

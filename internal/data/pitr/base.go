@@ -49,7 +49,7 @@ func (*baseDumper) Extension() string { return ".tar" }
 
 // Dump implements backup.Dumper.
 func (d *baseDumper) Dump(ctx context.Context, to io.Writer) (backup.Content, error) {
-	library, err := ask[string](ctx, d.server, "SELECT to_json(coalesce("+libraryExpression+", ''));")
+	library, err := d.server.ask[string](ctx, "SELECT to_json(coalesce("+libraryExpression+", ''));")
 	if err != nil {
 		return backup.Content{}, err
 	}

@@ -40,7 +40,7 @@ func (r *Replay) copies() bool {
 
 // detach separates a copy from the publishers and standbys of the original.
 func (r *Replay) detach(ctx context.Context, p *server) error {
-	overridden, err := ask[[]string](ctx, p, detachQuery)
+	overridden, err := p.ask[[]string](ctx, detachQuery)
 	if err != nil {
 		return fmt.Errorf("disable the subscriptions of the copy: %w", err)
 	}

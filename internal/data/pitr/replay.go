@@ -290,7 +290,7 @@ func (r *Replay) finish(ctx context.Context, s state.Service, scratch Scratch, j
 	defer cancel()
 	var got outcome
 	for {
-		if got, err = ask[outcome](waiting, p, outcomeQuery); err == nil && !got.Recovering {
+		if got, err = p.ask[outcome](waiting, outcomeQuery); err == nil && !got.Recovering {
 			break
 		}
 		if exited := scratch.Exited(ctx, err); exited != nil {

@@ -36,7 +36,7 @@ const (
 )
 
 // ask runs statements that print one JSON value.
-func ask[T any](ctx context.Context, p *server, sql string) (answer T, err error) {
+func (p *server) ask[T any](ctx context.Context, sql string) (answer T, err error) {
 	out, err := p.Query(ctx, queryTimeout, sql)
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &answer)

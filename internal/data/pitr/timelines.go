@@ -75,7 +75,7 @@ func (t *slotKeeper) follow(ctx context.Context, c state.Cluster, p *server, f f
 		if !promoted || !exists || held.Lost || held.Retained > limit {
 			continue
 		}
-		text, err := ask[string](ctx, p, fmt.Sprintf("SELECT to_json(pg_read_file('pg_wal/%08X.history'));", f.Timeline))
+		text, err := p.ask[string](ctx, fmt.Sprintf("SELECT to_json(pg_read_file('pg_wal/%08X.history'));", f.Timeline))
 		if err != nil {
 			return c, fmt.Errorf("read the history of timeline %d: %w", f.Timeline, err)
 		}

@@ -83,8 +83,7 @@ func (s *store) rehearse(image string) {
 
 func (s *store) wantAfter(d time.Duration, tags ...string) {
 	s.t.Helper()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Equal(s.tags, tags) {

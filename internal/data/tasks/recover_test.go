@@ -364,8 +364,7 @@ func TestRecoveryReadinessIsCheckedDaily(t *testing.T) {
 		go k.watchReadiness(t.Context())
 		after := func(d time.Duration, wantFetches int64, wantFailures int) {
 			t.Helper()
-			time.Sleep(d)
-			synctest.Wait()
+			synctest.Sleep(d)
 			if got := k.RecoveryFailures(); fetches.Load() != wantFetches || len(got) != wantFailures {
 				t.Errorf("%d fetches and failures %v, want %d and %d", fetches.Load(), got, wantFetches, wantFailures)
 			}

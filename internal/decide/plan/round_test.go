@@ -261,9 +261,6 @@ func TestMemoryIsNotOvercommitted(t *testing.T) {
 		"pending web: no suitable host: a has 2048 MiB of free memory but needs 3072 MiB")
 }
 
-//go:fix inline
-func ptr(n int) *int { return new(n) }
-
 // TestRoundsKeepTheServiceUp drives a service through edits, failures, holds
 // and host events in random order. After every step it checks that the planner
 // never reduces the serving instances below the desired count or exceeds the

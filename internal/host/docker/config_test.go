@@ -19,9 +19,6 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-//go:fix inline
-func ptr[T any](v T) *T { return new(v) }
-
 // full returns a launch that uses every field of a definition.
 func full() agent.Launch {
 	return agent.Launch{

@@ -34,10 +34,10 @@ func withHooks(sc scenario, g generator, forced bool) scenario {
 	sc.project = maps.Clone(sc.project)
 	for _, name := range sc.project.services() {
 		if g.chance(0.6) {
-			sc.project.set(name, "post_start", "[{command: [warm, "+pick(&g, "100ms", "2s")+"]}]")
+			sc.project.set(name, "post_start", "[{command: [warm, "+g.pick("100ms", "2s")+"]}]")
 		}
 		if g.chance(0.6) {
-			sc.project.set(name, "pre_stop", "[{command: [quiet, "+pick(&g, "100ms", "3s", "3s", "fail")+"]}]")
+			sc.project.set(name, "pre_stop", "[{command: [quiet, "+g.pick("100ms", "3s", "3s", "fail")+"]}]")
 		}
 	}
 	sc.steps = append(slices.Clone(sc.steps), step{action: "down", settled: true, lasts: time.Minute})

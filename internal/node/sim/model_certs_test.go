@@ -24,14 +24,14 @@ func certFeatures() []feature {
 	mode := func(g *generator) composeKeys {
 		return composeKeys{
 			"x-supervisor.tls.ca": "https://127.0.0.1:1/directory", "x-supervisor.tls.email": "ops@web.test",
-			"services.web.x-ingress.tls": pick(g, "auto", "auto", "manual"),
+			"services.web.x-ingress.tls": g.pick("auto", "auto", "manual"),
 		}
 	}
 	return []feature{{
 		name: "certificates", chance: 0.08, edit: mode, attach: attachCA,
 		draw: func(g *generator) { g.project = g.project.with(mode(g)) },
 		step: func(g *generator) step {
-			return step{action: pick(g, "import-certificate", "import-certificate", "renew-certificate", "fail-order"), service: "web"}
+			return step{action: g.pick("import-certificate", "import-certificate", "renew-certificate", "fail-order"), service: "web"}
 		},
 	}}
 }

@@ -49,14 +49,14 @@ func drawContinuous(g *generator) {
 	}
 	addBackup(g, "db")
 	g.project = g.project.with(composeKeys{
-		"services.db.x-backup.engine": "", "services.db.x-backup.continuous": pick(g, "true", "{keep: 2d}"),
+		"services.db.x-backup.engine": "", "services.db.x-backup.continuous": g.pick("true", "{keep: 2d}"),
 		"services.db.x-backup.to": `["` + simBucket + `"]`,
 	})
 	favor(g, func(g *generator) step {
-		return pick(g,
-			step{action: "restore-point", service: "db", lasts: pick(g, 0, 15*time.Second)},
+		return g.pick(
+			step{action: "restore-point", service: "db", lasts: g.pick(0, 15*time.Second)},
 			step{action: "recover", service: "db", lasts: g.between(0, 10*time.Second)},
-			step{action: pick(g, "reboot", "kill-daemon", "partition"), host: g.intn(len(g.hosts)), lasts: pick(g, 30*time.Second, 3*time.Minute)})
+			step{action: g.pick("reboot", "kill-daemon", "partition"), host: g.intn(len(g.hosts)), lasts: g.pick(30*time.Second, 3*time.Minute)})
 	})
 }
 

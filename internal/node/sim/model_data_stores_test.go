@@ -21,14 +21,14 @@ func drawStores(g *generator) {
 	if g.has("clones") {
 		return // the other copy of the state knows only one store
 	}
-	pick(g, drawBackups, drawContinuous)(g)
+	g.pick(drawBackups, drawContinuous)(g)
 	favor(g, func(g *generator) step {
 		name := pickDataService(g, "x-backup.to")
 		if name == "" {
 			return step{}
 		}
-		endpoint := composeKeys{keyEndpoint: pick(g, "", "http://127.0.0.1:9001", "http://127.0.0.1:9002")}
-		return pick(g, step{action: "deploy", edit: endpoint}, step{action: "lose-backup", service: name}, step{action: "backup", service: name})
+		endpoint := composeKeys{keyEndpoint: g.pick("", "http://127.0.0.1:9001", "http://127.0.0.1:9002")}
+		return g.pick(step{action: "deploy", edit: endpoint}, step{action: "lose-backup", service: name}, step{action: "backup", service: name})
 	})
 }
 

@@ -62,15 +62,15 @@ func needMigration(g *generator) {
 	if g.some("migrate") == "" {
 		addMigration(g, g.project)
 	}
-	g.project.set("migrate", "environment.RUNS_FOR", pick(g, "15s", "45s", "1m"))
-	g.project.set("migrate", "environment.STOPS_IN", pick(g, "", "8s"))
+	g.project.set("migrate", "environment.RUNS_FOR", g.pick("15s", "45s", "1m"))
+	g.project.set("migrate", "environment.STOPS_IN", g.pick("", "8s"))
 	g.project.set("migrate", "depends_on.db.condition", "service_healthy")
 }
 
 // drawOperation adds what one or two kinds of operations need.
 func drawOperation(g *generator) {
 	for range 1 + g.intn(2) {
-		pick(g, needMigration, needMigration, drawBackups, drawBackups, drawBeforeDeploy, needStandby, needHosts)(g)
+		g.pick(needMigration, needMigration, drawBackups, drawBackups, drawBeforeDeploy, needStandby, needHosts)(g)
 	}
 	if g.chance(0.35) {
 		needHosts(g)
@@ -92,8 +92,8 @@ func (g *generator) startOperation() (steps []step, kind, service string) {
 	if name := pickDataService(g, "x-backup.to"); name != "" {
 		regret := step{action: "regret", service: name, edit: composeKeys{"services." + name + ".image": g.nextImage(name)}}
 		all = append(all,
-			option{string(state.TaskBackup), pick(g, step{action: "backup", service: name}, step{action: "backup", service: name}, regret)},
-			option{string(state.TaskRestore), pick(g, step{action: "restore", service: name}, step{action: "restore", service: name}, regret)})
+			option{string(state.TaskBackup), g.pick(step{action: "backup", service: name}, step{action: "backup", service: name}, regret)},
+			option{string(state.TaskRestore), g.pick(step{action: "restore", service: name}, step{action: "restore", service: name}, regret)})
 	}
 	if name := pickDataService(g, "image"); name != "" && len(g.hosts) > 1 {
 		all = append(all,
@@ -106,7 +106,7 @@ func (g *generator) startOperation() (steps []step, kind, service string) {
 	if len(all) == 0 {
 		return nil, "", ""
 	}
-	o := pick(g, all...)
+	o := g.pick(all...)
 	if (o.start.action == "restore" || o.start.action == "recover") && g.project.has(o.start.service, "x-backup") {
 		steps = append(steps, step{action: "backup", service: o.start.service, settled: true})
 	}
@@ -125,8 +125,8 @@ func (g *generator) aimed(first step) []step {
 		if n > 0 || st.action == "" {
 			st = g.disturbance(kind, service)
 		}
-		st.during, st.host = kind, pick(g, atOperation, atOperation, atOperation, atPartner, atLeader)
-		st.settled, st.after = false, g.between(0, pick(g, 100*time.Millisecond, 500*time.Millisecond, 2*time.Second))
+		st.during, st.host = kind, g.pick(atOperation, atOperation, atOperation, atPartner, atLeader)
+		st.settled, st.after = false, g.between(0, g.pick(100*time.Millisecond, 500*time.Millisecond, 2*time.Second))
 		steps = append(steps, st)
 	}
 	return steps
@@ -135,22 +135,22 @@ func (g *generator) aimed(first step) []step {
 // disturbance draws a fault, or a command of another operator that concerns the service or its migration.
 func (g *generator) disturbance(kind, service string) step {
 	// A host is lost after ten seconds.
-	st := step{service: service, lasts: pick(g, g.between(time.Second, 10*time.Second), g.between(15*time.Second, 35*time.Second))}
+	st := step{service: service, lasts: g.pick(g.between(time.Second, 10*time.Second), g.between(15*time.Second, 35*time.Second))}
 	faults := []string{"kill-daemon", "kill-daemon", "reboot", "restart-engine", "crash", "hang", "fill-disk"}
 	commands := []string{"deploy", "deploy", "rollback", "restart", "stop", "backup", "restore", "prune", "rollback-with-data"}
 	if len(g.hosts) > 1 {
 		faults = append(faults, "partition", "partition", "crash-alone", "lose-host", "remove-host")
 		commands = append(commands, "drain", "drain", "move", "switch")
 	}
-	if st.action, st.n = pick(g, faults...), 1; g.chance(0.35) {
-		st.action, st.n = pick(g, commands...), 0
+	if st.action, st.n = g.pick(faults...), 1; g.chance(0.35) {
+		st.action, st.n = g.pick(commands...), 0
 	}
 	if kind == migrationKind && g.chance(0.25) {
-		st.action, st.service = pick(g, "stop", "docker-stop", "crash", "deploy"), "migrate"
+		st.action, st.service = g.pick("stop", "docker-stop", "crash", "deploy"), "migrate"
 		st.lasts = g.between(time.Second, 5*time.Second)
 	}
 	if st.action == "deploy" {
-		if st.edit = pick(g, editDataImage, (*generator).nextEdit)(g); st.edit == nil {
+		if st.edit = g.pick(editDataImage, (*generator).nextEdit)(g); st.edit == nil {
 			st.edit = g.nextEdit()
 		}
 		if st.service == "migrate" && g.chance(0.5) {
@@ -266,8 +266,8 @@ func addRivals(g *generator, steps []step) []step {
 	}
 	for range 1 + g.intn(2) {
 		slow := step{action: "slow-deploy", settled: true, background: true, edit: newImages(), host: g.intn(len(g.hosts))}
-		slow.lasts = g.between(0, pick(g, time.Second, 20*time.Second))
-		rival := step{action: pick(g, "deploy", "deploy", "deploy", "edit", "rollback"), host: g.intn(len(g.hosts))}
+		slow.lasts = g.between(0, g.pick(time.Second, 20*time.Second))
+		rival := step{action: g.pick("deploy", "deploy", "deploy", "edit", "rollback"), host: g.intn(len(g.hosts))}
 		if rival.after = g.between(0, 2*time.Second); rival.action != "rollback" {
 			rival.edit = newImages()
 		}

@@ -120,7 +120,7 @@ func deployAll(g *generator) step {
 func changeStorage(g *generator) []step {
 	needFiles(g)
 	g.project.set("files", keyUpdate+"monitor", "45s")
-	image := g.nextImage("files") + pick(g, "", "-"+string(crashesLater), "-"+string(crashes))
+	image := g.nextImage("files") + g.pick("", "-"+string(crashesLater), "-"+string(crashes))
 	return []step{{action: "deploy", n: 1, edit: composeKeys{"services.files.image": image, "services.files.volumes": "[index:/data]"}}}
 }
 
@@ -182,18 +182,18 @@ func collide(seed uint64) scenario {
 	if g.chance(0.4) {
 		hits = []step{{action: "congest", lasts: 30 * time.Second}, by.step}
 	}
-	if second := pick(g, intrusions()...); g.chance(0.25) && (!second.cluster || len(g.hosts) > 1) {
+	if second := g.pick(intrusions()...); g.chance(0.25) && (!second.cluster || len(g.hosts) > 1) {
 		hits = append(hits, second.step)
 	}
 	for n, st := range hits {
 		if st.during, st.service, st.host = in.kind, in.service, atOperation; seed/uint64(len(all)*len(intrusions()))%2 == 1 {
-			st.host = pick(g, atOperation, atPartner, atPartner, atLeader)
+			st.host = g.pick(atOperation, atPartner, atPartner, atLeader)
 		}
-		st.settled, st.after = n == 0 && in.kind == atRest, g.between(0, pick(g, time.Second, 4*time.Second))
+		st.settled, st.after = n == 0 && in.kind == atRest, g.between(0, g.pick(time.Second, 4*time.Second))
 		if st.lasts -= g.between(0, st.lasts/2); st.action == "deploy" {
 			st.edit = deployAll(g).edit
 		}
 		steps = append(steps, st)
 	}
-	return scenario{seed: seed, hosts: g.hosts, project: g.project.with(nil), rate: pick(g, 0, 15), steps: steps, hurried: true, large: true}
+	return scenario{seed: seed, hosts: g.hosts, project: g.project.with(nil), rate: g.pick(0, 15), steps: steps, hurried: true, large: true}
 }

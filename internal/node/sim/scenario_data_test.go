@@ -125,7 +125,7 @@ func pickDataService(g *generator, key string) string {
 	if len(all) == 0 {
 		return ""
 	}
-	return pick(g, all...)
+	return g.pick(all...)
 }
 
 func needDatabase(g *generator) {
@@ -144,7 +144,7 @@ func needHosts(g *generator) {
 
 func needData(g *generator) {
 	if len(dataServices(g)) == 0 {
-		pick(g, needDatabase, drawFiles)(g)
+		g.pick(needDatabase, drawFiles)(g)
 	}
 }
 
@@ -162,7 +162,7 @@ func mountKey(source, target, mode string) string {
 }
 
 func drawSource(g *generator) string {
-	return pick(g, "uploads", "uploads", "pool", "/srv/files", "/srv/files", networkRoot+"/files")
+	return g.pick("uploads", "uploads", "pool", "/srv/files", "/srv/files", networkRoot+"/files")
 }
 
 // sourceOf returns the source of the first mount of the service "files".
@@ -176,9 +176,9 @@ func sourceOf(g *generator) string {
 }
 
 func filesMounts(g *generator, source string) string {
-	mounts := mountKey(source, "/data", pick(g, "", "", "shared"))
+	mounts := mountKey(source, "/data", g.pick("", "", "shared"))
 	if g.chance(0.3) {
-		mounts += ", " + mountKey(pick(g, "index", "/srv/index"), "/index", "")
+		mounts += ", " + mountKey(g.pick("index", "/srv/index"), "/index", "")
 	}
 	return "[" + mounts + "]"
 }
@@ -218,11 +218,11 @@ func editDataImage(g *generator) composeKeys {
 func sharerKeys(g *generator) composeKeys {
 	source := sourceOf(g)
 	if strings.HasPrefix(source, "/") {
-		source = pick(g, source, source, source+"/thumbs", filepath.Dir(source))
+		source = g.pick(source, source, source+"/thumbs", filepath.Dir(source))
 	}
 	keys := composeKeys{}
 	addService(keys, "thumbs", cmp.Or(g.project.of("thumbs", "image"), "thumbs:1"))
-	keys.set("thumbs", "volumes", "["+mountKey(source, "/in", pick(g, "", "", "shared", "ro"))+"]")
+	keys.set("thumbs", "volumes", "["+mountKey(source, "/in", g.pick("", "", "shared", "ro"))+"]")
 	return keys
 }
 
@@ -252,10 +252,10 @@ func editSharer(g *generator) composeKeys {
 }
 
 func drawKeep(g *generator) string {
-	return pick(g, "{last: 1}", "{last: 2}", "{last: 5}", "{daily: 7}", "{last: 3, daily: 7}", longKeep)
+	return g.pick("{last: 1}", "{last: 2}", "{last: 5}", "{daily: 7}", "{last: 3, daily: 7}", longKeep)
 }
 
-func drawSchedule(g *generator) string { return pick(g, `"@every 1m"`, `"@every 1m"`, "") }
+func drawSchedule(g *generator) string { return g.pick(`"@every 1m"`, `"@every 1m"`, "") }
 
 // commandBackup returns the keys of a dump command for the data in /data.
 func commandBackup() composeKeys {
@@ -278,10 +278,10 @@ func addBackup(g *generator, name string) {
 	case name != "db" || g.chance(0.15):
 		g.project.set(name, "x-backup.engine", "files")
 	}
-	g.project.set(name, "x-backup.to", pick(g, `["s3://backups/sim"]`, `["s3://backups/sim"]`, "[/var/backups/sim]"))
+	g.project.set(name, "x-backup.to", g.pick(`["s3://backups/sim"]`, `["s3://backups/sim"]`, "[/var/backups/sim]"))
 	g.project.set(name, "x-backup.schedule", drawSchedule(g))
 	g.project.set(name, "x-backup.keep", drawKeep(g))
-	g.project.set(name, "x-backup.before_deploy", pick(g, "true", "false", ""))
+	g.project.set(name, "x-backup.before_deploy", g.pick("true", "false", ""))
 }
 
 func drawBackups(g *generator) {
@@ -307,7 +307,7 @@ func editBackups(g *generator) composeKeys {
 	case 0:
 		keys.set(name, "x-backup.schedule", drawSchedule(g))
 	case 1:
-		keys.set(name, "x-backup.before_deploy", pick(g, "true", "false", ""))
+		keys.set(name, "x-backup.before_deploy", g.pick("true", "false", ""))
 	default:
 		keys.set(name, "x-backup.keep", drawKeep(g))
 	}
@@ -319,7 +319,7 @@ func backupStep(g *generator) step {
 	if name == "" {
 		return step{}
 	}
-	action := pick(g, "backup", "backup", "backup", "restore", "restore", "verify", "start-over", "prune")
+	action := g.pick("backup", "backup", "backup", "restore", "restore", "verify", "start-over", "prune")
 	return step{action: action, service: name, n: g.intn(3)}
 }
 
@@ -341,9 +341,9 @@ func rollbackStep(g *generator) step {
 	if name == "" || g.chance(0.3) {
 		return step{action: "rollback-with-data", n: g.intn(3)}
 	}
-	changed := pick(g, name, cmp.Or(g.some("migrate"), name))
+	changed := g.pick(name, cmp.Or(g.some("migrate"), name))
 	edit := composeKeys{"services." + changed + ".image": g.nextImage(changed)}
-	return step{action: "regret", service: name, edit: edit, n: g.intn(2), lasts: pick(g, 0, 0, time.Minute)}
+	return step{action: "regret", service: name, edit: edit, n: g.intn(2), lasts: g.pick(0, 0, time.Minute)}
 }
 
 func drawMoves(g *generator) {
@@ -380,7 +380,7 @@ func missingStep(g *generator) step {
 		actions = append(actions, "unmount-backup", "unmount-restore")
 	}
 	return step{
-		action: pick(g, actions...), service: name, host: g.intn(len(g.hosts)), n: g.intn(4),
+		action: g.pick(actions...), service: name, host: g.intn(len(g.hosts)), n: g.intn(4),
 		lasts: g.between(5*time.Second, time.Minute),
 	}
 }
@@ -411,12 +411,12 @@ func editStandby(g *generator) composeKeys {
 	if g.project.of("db", "image") == "" || g.chance(0.5) {
 		return nil
 	}
-	return composeKeys{"services.db.x-database.standby": pick(g, "true", "false")}
+	return composeKeys{"services.db.x-database.standby": g.pick("true", "false")}
 }
 
 func standbyStep(g *generator) step {
 	if g.project.of("db", "x-database.standby") != "true" {
 		return step{}
 	}
-	return step{action: pick(g, "switch", "failover"), service: "db", n: g.intn(2), lasts: g.between(0, 30*time.Second)}
+	return step{action: g.pick("switch", "failover"), service: "db", n: g.intn(2), lasts: g.between(0, 30*time.Second)}
 }

@@ -41,13 +41,13 @@ func ledgerStep(g *generator, images []string) step {
 	if g.some("ledger") == "" || g.chance(0.15) {
 		return step{action: "rollback"}
 	}
-	mayCrash := func() string { return pick(g, "", "-"+string(crashes)) }
+	mayCrash := func() string { return g.pick("", "-"+string(crashes)) }
 	g.versions++
-	edit := composeKeys{"services.ledger.image": fmt.Sprintf("%s-%d%s", pick(g, images...), g.versions, mayCrash())}
+	edit := composeKeys{"services.ledger.image": fmt.Sprintf("%s-%d%s", g.pick(images...), g.versions, mayCrash())}
 	if g.chance(0.6) {
 		edit.set("web", "image", fmt.Sprintf("web:1-%d%s", g.versions, mayCrash()))
 	}
-	return step{action: pick(g, "deploy", "deploy", "deploy", "edit"), edit: edit, host: g.intn(len(g.hosts))}
+	return step{action: g.pick("deploy", "deploy", "deploy", "edit"), edit: edit, host: g.intn(len(g.hosts))}
 }
 
 // serverVersion returns the version of a MySQL server, or "" for any other container.

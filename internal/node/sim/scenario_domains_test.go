@@ -28,13 +28,13 @@ func withDomains(sc scenario, g generator, forced bool) scenario {
 	faults := []string{"kill-leader", "reboot", "partition"}[:min(3, 1+len(sc.hosts))]
 	for n := range 3 + g.intn(4) {
 		old, fresh, lasts := g.intn(firstCustomers), firstCustomers+n, g.between(time.Second, 20*time.Second)
-		next := pick(&g,
-			[]step{{action: "list-domain", n: pick(&g, old, fresh), lasts: lasts}},
+		next := g.pick(
+			[]step{{action: "list-domain", n: g.pick(old, fresh), lasts: lasts}},
 			[]step{{action: "unlist-domain", n: old}},
 			[]step{{action: "move-domain", n: old}, {action: "renew-domain", n: old}},
-			[]step{{action: "spoil-list", n: pick(&g, listFails, listIsHTML, listShrinks, listIsTooLong), lasts: lasts}},
+			[]step{{action: "spoil-list", n: g.pick(listFails, listIsHTML, listShrinks, listIsTooLong), lasts: lasts}},
 			[]step{{action: "spoil-list", n: listShrinks, lasts: 20 * time.Second}, {action: "acknowledge-domains"}},
-			[]step{{action: "interrupt-order", service: pick(&g, faults...), n: pick(&g, old, fresh), lasts: lasts}},
+			[]step{{action: "interrupt-order", service: g.pick(faults...), n: g.pick(old, fresh), lasts: lasts}},
 			[]step{{action: "deploy", edit: composeKeys{"services.web.image": g.nextImage("web")}}},
 			[]step{{action: "deploy", edit: composeKeys{"services.web.x-ingress.hosts": "[web.test, " + customerName(old) + "]"}}},
 			[]step{{action: "rollback"}, {action: "rollback", n: 1}},

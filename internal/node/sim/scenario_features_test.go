@@ -51,16 +51,16 @@ func serviceFeatures() []feature {
 		{name: "three hosts", chance: 0.2, draw: func(g *generator) { g.hosts = slices.Repeat(g.hosts, 3) }},
 		{name: "short of memory", chance: 0.25, draw: func(g *generator) {
 			for n := range g.hosts {
-				g.hosts[n].spareMiB = pick[int64](g, 0, 64, 128, 256)
+				g.hosts[n].spareMiB = g.pick[int64](0, 64, 128, 256)
 			}
 		}},
 		{name: "short of CPU", chance: 0.1, draw: func(g *generator) {
 			for n := range g.hosts {
-				g.hosts[n].cpus = pick(g, 1.0, 2)
+				g.hosts[n].cpus = g.pick(1.0, 2)
 			}
 		}},
 		{name: "web", chance: 1, draw: func(g *generator) { addSite(g, g.project, "web") }},
-		{name: "clients", chance: 0.75, draw: func(g *generator) { g.rate = pick(g, 5, 15, 30, 60) }},
+		{name: "clients", chance: 0.75, draw: func(g *generator) { g.rate = g.pick(5, 15, 30, 60) }},
 		{name: "busy site", chance: 0.12, draw: func(g *generator) {
 			g.rate = 130
 			g.project.set("web", keyReplicas, strconv.Itoa(3+g.intn(5)))
@@ -68,8 +68,8 @@ func serviceFeatures() []feature {
 		optional("second site", 0.3, "api", func(g *generator, k composeKeys) {
 			addSite(g, k, "api")
 			if g.chance(0.6) {
-				k.set("web", "depends_on.api.condition", pick(g, "service_started", "service_healthy"))
-				k.set("web", "depends_on.api.restart", pick(g, "", "", "true"))
+				k.set("web", "depends_on.api.condition", g.pick("service_started", "service_healthy"))
+				k.set("web", "depends_on.api.restart", g.pick("", "", "true"))
 				k.set("api", keyCheck, passingTest)
 			}
 		}),
@@ -80,7 +80,7 @@ func serviceFeatures() []feature {
 		optional("global service", 0.15, "agent", func(g *generator, k composeKeys) {
 			addService(k, "agent", "agent:1")
 			k.set("agent", "deploy.mode", "global")
-			k.set("agent", keyUpdate+"order", pick(g, "", "stop-first"))
+			k.set("agent", keyUpdate+"order", g.pick("", "stop-first"))
 		}),
 	}
 }
@@ -99,7 +99,7 @@ func addWorker(g *generator, k composeKeys) {
 		return
 	}
 	k.set("worker", keyReplicas, strconv.Itoa(1+g.intn(3)))
-	k.set("worker", keyCheck, pick(g, "", passingTest))
+	k.set("worker", keyCheck, g.pick("", passingTest))
 }
 
 func addDatabase(g *generator, k composeKeys) {
@@ -107,17 +107,17 @@ func addDatabase(g *generator, k composeKeys) {
 	k["volumes.dbdata"] = "{}"
 	k.set("db", "volumes", "[dbdata:/var/lib/postgresql/data]")
 	k.set("db", keyCheck, passingTest)
-	k.set("db", "environment.STARTS_IN", pick(g, "", "", "10s", "80s"))
+	k.set("db", "environment.STARTS_IN", g.pick("", "", "10s", "80s"))
 	for _, name := range replicated() {
-		k.set(name, "depends_on.db.condition", pick(g, "", "service_started", "service_healthy"))
+		k.set(name, "depends_on.db.condition", g.pick("", "service_started", "service_healthy"))
 	}
 }
 
 func addMigration(g *generator, k composeKeys) {
 	addService(k, "migrate", "migrate:1")
-	k.set("migrate", "restart", pick(g, `"no"`, "on-failure:2"))
-	k.set("migrate", "environment.RUNS_FOR", pick(g, "", "10s", "30s"))
-	k.set("migrate", "depends_on.db.condition", pick(g, "", "service_healthy", "service_healthy"))
+	k.set("migrate", "restart", g.pick(`"no"`, "on-failure:2"))
+	k.set("migrate", "environment.RUNS_FOR", g.pick("", "10s", "30s"))
+	k.set("migrate", "depends_on.db.condition", g.pick("", "service_healthy", "service_healthy"))
 	k.set(g.some(replicated()...), "depends_on.migrate.condition", "service_completed_successfully")
 	for _, name := range append(replicated(), "agent") {
 		if g.chance(0.4) {
@@ -129,10 +129,10 @@ func addMigration(g *generator, k composeKeys) {
 func addScheduledJob(g *generator, k composeKeys) {
 	addService(k, "report", "report:1")
 	k.set("report", "restart", `"no"`)
-	k.set("report", "x-schedule.cron", pick(g, `"* * * * *"`, `"*/2 * * * *"`))
-	k.set("report", "x-schedule.timeout", pick(g, "", "30s", "90s"))
-	k.set("report", "environment.RUNS_FOR", pick(g, "", "20s", "70s"))
-	k.set("report", "depends_on.db.condition", pick(g, "", "service_healthy"))
+	k.set("report", "x-schedule.cron", g.pick(`"* * * * *"`, `"*/2 * * * *"`))
+	k.set("report", "x-schedule.timeout", g.pick("", "30s", "90s"))
+	k.set("report", "environment.RUNS_FOR", g.pick("", "20s", "70s"))
+	k.set("report", "depends_on.db.condition", g.pick("", "service_healthy"))
 }
 
 // setting returns a feature that changes keys of one of the given services, both in the first
@@ -156,7 +156,7 @@ func setting(name string, chance float64, among []string, keys func(g *generator
 
 // oneOf returns the keys of a setting that gives one key one of several values.
 func oneOf(key string, values ...string) func(*generator, string) composeKeys {
-	return func(g *generator, _ string) composeKeys { return composeKeys{key: pick(g, values...)} }
+	return func(g *generator, _ string) composeKeys { return composeKeys{key: g.pick(values...)} }
 }
 
 // editOnly returns a feature without its part in the first revision.
@@ -176,26 +176,26 @@ func policyFeatures() []feature {
 		setting("stop-first", 0.3, replicated(), oneOf(keyUpdate+"order", "stop-first", "stop-first", "")),
 		setting("pace", 0.35, replicated(), func(g *generator, _ string) composeKeys {
 			return composeKeys{
-				keyUpdate + "parallelism": pick(g, "", "2", "0"), keyUpdate + "delay": pick(g, "", "5s", "20s"),
-				keyUpdate + "monitor": pick(g, "", "15s", "40s"),
+				keyUpdate + "parallelism": g.pick("", "2", "0"), keyUpdate + "delay": g.pick("", "5s", "20s"),
+				keyUpdate + "monitor": g.pick("", "15s", "40s"),
 			}
 		}),
 		setting("failure action", 0.45, servers, func(g *generator, _ string) composeKeys {
 			return composeKeys{
-				keyUpdate + "failure_action":    pick(g, "pause", "pause", "pause", "continue", "rollback"),
-				keyUpdate + "max_failure_ratio": pick(g, "", "", "0.5"),
+				keyUpdate + "failure_action":    g.pick("pause", "pause", "pause", "continue", "rollback"),
+				keyUpdate + "max_failure_ratio": g.pick("", "", "0.5"),
 			}
 		}),
 		setting("health path", 0.35, sites, func(g *generator, _ string) composeKeys {
-			return composeKeys{"x-ingress.health.path": pick(g, "/health", "/up", "/ready"), "x-ingress.health.every": pick(g, "", "2s", "5s")}
+			return composeKeys{"x-ingress.health.path": g.pick("/health", "/up", "/ready"), "x-ingress.health.every": g.pick("", "2s", "5s")}
 		}),
 		setting("slow start", 0.3, replicated(), oneOf("environment.STARTS_IN", "5s", "20s", "40s")),
 		setting("slow stop", 0.3, servers, func(g *generator, _ string) composeKeys {
-			return composeKeys{"environment.STOPS_IN": pick(g, "8s", "25s", "1h"), "stop_grace_period": pick(g, "", "30s")}
+			return composeKeys{"environment.STOPS_IN": g.pick("8s", "25s", "1h"), "stop_grace_period": g.pick("", "30s")}
 		}),
 		setting("placement", 0.2, replicated(), placement),
 		setting("limits", 0.3, servers, func(g *generator, _ string) composeKeys {
-			return pick(g, composeKeys{keyMemory: pick(g, "64M", "128M", "256M", "384M")}, composeKeys{keyCPUs: pick(g, "0.5", "1", "2")})
+			return g.pick(composeKeys{keyMemory: g.pick("64M", "128M", "256M", "384M")}, composeKeys{keyCPUs: g.pick("0.5", "1", "2")})
 		}),
 		editOnly(setting("variables", 0.3, nil, oneOf("environment.MODE", "a", "b", "c"))),
 		editOnly(setting("replicas", 0.3, replicated(), oneOf(keyReplicas, "1", "2", "3", "5"))),
@@ -220,21 +220,21 @@ func autoscaling(g *generator, service string) composeKeys {
 		"x-autoscale": "", keyReplicas: "",
 		"x-autoscale.min": strconv.Itoa(least), "x-autoscale.max": strconv.Itoa(least + 1 + g.intn(6)),
 	}
-	maps.Copy(keys, pick(g, nil, nil, nil,
+	maps.Copy(keys, g.pick(nil, nil, nil,
 		composeKeys{"x-autoscale.cpu": "{scale_out_above: 70%, scale_in_below: 30%}"},
 		composeKeys{"x-autoscale.requests": "{per_instance: 10/s}"},
 		composeKeys{"x-autoscale.in_flight": "{per_instance: 4}"},
 	))
 	// The loader rejects parking for a service that another one calls by name.
 	if g.has("parking") && !g.project.has("web", "depends_on."+service) {
-		keys["x-autoscale.park"], keys["x-autoscale.spares"] = pick(g, "30s", "10m"), pick(g, "", "1")
+		keys["x-autoscale.park"], keys["x-autoscale.spares"] = g.pick("30s", "10m"), g.pick("", "1")
 	}
 	return keys
 }
 
 func placement(g *generator, service string) composeKeys {
 	if len(g.hosts) > 1 && g.chance(0.4) {
-		return composeKeys{"deploy.placement.constraints": fmt.Sprintf("[node.hostname %s %s]", pick(g, "==", "!="), pick(g, "a", "b"))}
+		return composeKeys{"deploy.placement.constraints": fmt.Sprintf("[node.hostname %s %s]", g.pick("==", "!="), g.pick("a", "b"))}
 	}
 	// The limit admits the instances that the service starts with, and at most one more on each host.
 	count := cmp.Or(g.project.of(service, keyReplicas), g.project.of(service, "x-autoscale.min"), "1")
@@ -246,7 +246,7 @@ func placement(g *generator, service string) composeKeys {
 func toggleMount(g *generator) composeKeys {
 	edit, name := composeKeys{}, g.some(replicated()...)
 	if g.project.has(name, "volumes") && !strings.HasSuffix(g.project.of(name, "volumes"), ":ro]") {
-		edit.set(name, "volumes", pick(g, "", "["+name+"data:/data:ro]"))
+		edit.set(name, "volumes", g.pick("", "["+name+"data:/data:ro]"))
 		if len(g.hosts) > 1 {
 			// Readers would spread to hosts without the data, which is the defect shared-storage/read-only.
 			edit.set(name, "volumes", "")
@@ -265,7 +265,7 @@ func toggleMount(g *generator) composeKeys {
 func action(name string, chance float64, among []string, actions ...string) feature {
 	return feature{name: name, chance: chance, step: func(g *generator) step {
 		if service := g.some(among...); service != "" {
-			return step{action: pick(g, actions...), service: service}
+			return step{action: g.pick(actions...), service: service}
 		}
 		return step{}
 	}}
@@ -274,9 +274,9 @@ func action(name string, chance float64, among []string, actions ...string) feat
 // operatorFeatures returns the features of an operator's commands.
 func operatorFeatures() []feature {
 	return []feature{
-		{name: "rollback", chance: 0.3, step: func(g *generator) step { return step{action: "rollback", n: pick(g, 0, 0, 0, 1, 2)} }},
+		{name: "rollback", chance: 0.3, step: func(g *generator) step { return step{action: "rollback", n: g.pick(0, 0, 0, 1, 2)} }},
 		{name: "several rollbacks", chance: 0.06, draw: func(g *generator) {
-			favor(g, func(g *generator) step { return step{action: "rollback", n: pick(g, 0, 0, 1, 2)} })
+			favor(g, func(g *generator) step { return step{action: "rollback", n: g.pick(0, 0, 1, 2)} })
 			if g.chance(0.5) {
 				g.enabled = append(g.enabled, feature{name: "flaws"})
 				needMigration(g)
@@ -290,7 +290,7 @@ func operatorFeatures() []feature {
 				edit.set(other, "image", g.nextImage(other))
 			}
 			// The operator decides after lasts. A canary may also be left running.
-			then := pick(g, "canary-promote", "canary-promote", "canary-abort", "canary")
+			then := g.pick("canary-promote", "canary-promote", "canary-abort", "canary")
 			return step{action: then, n: 1 + g.intn(50), lasts: g.between(time.Second, 90*time.Second), edit: edit}
 		}},
 		action("restart", 0.25, append(replicated(), "db", "agent"), "restart"),
@@ -299,17 +299,17 @@ func operatorFeatures() []feature {
 				return step{}
 			}
 			edit := composeKeys{"services.report.image": g.nextImage("report")}
-			return step{action: "deploy-when-due", service: "report", lasts: pick(g, 0, 3*time.Second), edit: edit}
+			return step{action: "deploy-when-due", service: "report", lasts: g.pick(0, 3*time.Second), edit: edit}
 		}},
 		action("run-job", 0.3, []string{"migrate", "report"}, "run-job"),
 		{name: "stop", chance: 0.2, step: func(g *generator) step {
-			return step{action: "stop", service: g.some(), lasts: pick(g, 0, g.between(time.Second, time.Minute), 5*time.Second)}
+			return step{action: "stop", service: g.some(), lasts: g.pick(0, g.between(time.Second, time.Minute), 5*time.Second)}
 		}},
 		{name: "scale", chance: 0.25, step: func(g *generator) step {
-			return step{action: "scale", service: g.some(replicated()...), n: g.intn(6), lasts: pick(g, 0, 30*time.Second)}
+			return step{action: "scale", service: g.some(replicated()...), n: g.intn(6), lasts: g.pick(0, 30*time.Second)}
 		}},
 		onCluster("drain", 0.4, func(g *generator) step {
-			return step{action: "drain", lasts: pick(g, 0, g.between(time.Second, time.Minute))}
+			return step{action: "drain", lasts: g.pick(0, g.between(time.Second, time.Minute))}
 		}),
 		{name: "many releases", chance: 0.04, step: func(*generator) step { return step{action: "releases", service: "web", n: 11} }},
 	}
@@ -330,7 +330,7 @@ func onCluster(name string, chance float64, draw func(g *generator) step) featur
 // outage returns a feature whose step disturbs a random host for up to the given time.
 func outage(name string, chance float64, longest time.Duration, actions ...string) feature {
 	return feature{name: name, chance: chance, step: func(g *generator) step {
-		return step{action: pick(g, actions...), host: g.intn(len(g.hosts)), lasts: g.between(100*time.Millisecond, longest)}
+		return step{action: g.pick(actions...), host: g.intn(len(g.hosts)), lasts: g.between(100*time.Millisecond, longest)}
 	}}
 }
 
@@ -339,10 +339,10 @@ func faultFeatures() []feature {
 	return []feature{
 		action("crashes", 0.55, nil, "crash", "crash", "crash-all", "exit"),
 		{name: "hangs", chance: 0.15, step: func(g *generator) step {
-			return step{action: "hang", service: g.some(), n: pick(g, 1, 1, 9), lasts: g.between(time.Second, 90*time.Second)}
+			return step{action: "hang", service: g.some(), n: g.pick(1, 1, 9), lasts: g.between(time.Second, 90*time.Second)}
 		}},
 		{name: "load changes", chance: 0.4, step: func(g *generator) step {
-			return step{action: "load", n: pick(g, 2, 15, 40, 80, 120), lasts: pick(g, 0, g.between(time.Second, 30*time.Second))}
+			return step{action: "load", n: g.pick(2, 15, 40, 80, 120), lasts: g.pick(0, g.between(time.Second, 30*time.Second))}
 		}},
 		{name: "slow responses", chance: 0.15, step: func(g *generator) step {
 			return step{action: "slow", lasts: g.between(3*time.Second, 30*time.Second)}
@@ -353,8 +353,8 @@ func faultFeatures() []feature {
 		outage("full disks", 0.08, 40*time.Second, "fill-disk"),
 		{name: "clock jumps", chance: 0.08, step: clockStep},
 		onCluster("partitions", 0.3, func(g *generator) step {
-			return step{action: pick(g, "partition", "partition", "crash-alone"), lasts: g.between(time.Second, time.Minute)}
+			return step{action: g.pick("partition", "partition", "crash-alone"), lasts: g.between(time.Second, time.Minute)}
 		}),
-		onCluster("lost hosts", 0.5, func(g *generator) step { return step{action: pick(g, "lose-host", "lose-host", "remove-host")} }),
+		onCluster("lost hosts", 0.5, func(g *generator) step { return step{action: g.pick("lose-host", "lose-host", "remove-host")} }),
 	}
 }

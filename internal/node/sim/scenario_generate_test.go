@@ -87,7 +87,7 @@ func (g *generator) between(low, high time.Duration) time.Duration {
 	return (low + time.Duration(g.random.Int64N(int64(high-low)+1))).Round(100 * time.Millisecond)
 }
 
-func pick[T any](g *generator, among ...T) T { return among[g.intn(len(among))] }
+func (g *generator) pick[T any](among ...T) T { return among[g.intn(len(among))] }
 
 // has reports whether the seed enables a feature.
 func (g *generator) has(name string) bool {
@@ -116,7 +116,7 @@ func (g *generator) some(among ...string) string {
 	if slices.Contains(names, g.focus) && g.chance(0.65) {
 		return g.focus
 	}
-	return pick(g, names...)
+	return g.pick(names...)
 }
 
 // generate draws the scenario of a seed. Each seed enables a random subset of the features,
@@ -124,7 +124,7 @@ func (g *generator) some(among ...string) string {
 // forced lists features that are enabled in any case.
 func generate(seed uint64, forced []string) scenario {
 	g := &generator{random: rand.New(rand.NewPCG(seed, 1)), project: composeKeys{}, hosts: []hostSize{roomyHost()}}
-	g.focus = pick(g, "web", "web", "web", "api", "worker", "db")
+	g.focus = g.pick("web", "web", "web", "api", "worker", "db")
 	for _, f := range allFeatures() {
 		if g.chance(f.chance) || slices.Contains(forced, f.name) {
 			g.enabled = append(g.enabled, f)
@@ -202,11 +202,11 @@ func (g *generator) duringRelease() []step {
 	if len(faults) == 0 {
 		return nil
 	}
-	st := pick(g, faults...).step(g)
+	st := g.pick(faults...).step(g)
 	if st.action == "" {
 		return nil
 	}
-	st.settled, st.after = g.chance(0.4), g.between(0, pick(g, 2*time.Second, 20*time.Second))
+	st.settled, st.after = g.chance(0.4), g.between(0, g.pick(2*time.Second, 20*time.Second))
 	return []step{st}
 }
 
@@ -214,7 +214,7 @@ func (g *generator) duringRelease() []step {
 func (g *generator) nextStep() step {
 	if g.chance(0.6) {
 		for range 40 {
-			if f := pick(g, g.enabled...); f.step != nil {
+			if f := g.pick(g.enabled...); f.step != nil {
 				if st := f.step(g); st.action != "" {
 					return st
 				}
@@ -233,7 +233,7 @@ func (g *generator) nextStep() step {
 func (g *generator) nextEdit() composeKeys {
 	edit := composeKeys{}
 	for wanted, tries := g.intn(3), 0; wanted > 0 && tries < 40; tries++ {
-		if f := pick(g, g.enabled...); f.edit != nil {
+		if f := g.pick(g.enabled...); f.edit != nil {
 			part := f.edit(g)
 			maps.Copy(edit, part)
 			wanted -= min(1, len(part))
@@ -265,5 +265,5 @@ func (g *generator) nextImage(name string) string {
 	case g.project.has(name, "x-ingress"):
 		flaws = append(flaws, returnsErrors, returnsErrors, needsCPU)
 	}
-	return image + "-" + string(pick(g, flaws...))
+	return image + "-" + string(g.pick(flaws...))
 }

@@ -275,7 +275,7 @@ func withMaintenance(sc scenario, g generator, forced bool) scenario {
 	if g.random = rand.New(rand.NewPCG(sc.seed, 7)); !g.chance(0.1) && !forced {
 		return sc
 	}
-	sc.project = sc.project.with(composeKeys{"x-supervisor.maintenance.exec": pick(&g, "", "[/bin/true]", "[/bin/true]", "["+failingUpdate+"]")})
+	sc.project = sc.project.with(composeKeys{"x-supervisor.maintenance.exec": g.pick("", "[/bin/true]", "[/bin/true]", "["+failingUpdate+"]")})
 	steps := []step{{action: "maintain", settled: true}}
 	switch {
 	case g.chance(0.3):

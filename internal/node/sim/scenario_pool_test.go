@@ -71,14 +71,14 @@ func poolScenario(seed uint64) scenario {
 		sc.hosts = slices.Repeat([]hostSize{{cpus: 1, spareMiB: 2048}}, 3)
 	}
 	peak := step{action: "load", n: 80 + g.intn(60)}
-	unreliable := func() step { return step{action: "cloud-fails", n: pick(g, 0, 30, 60), lasts: 90 * time.Second} }
+	unreliable := func() step { return step{action: "cloud-fails", n: g.pick(0, 30, 60), lasts: 90 * time.Second} }
 	election := func(command string) step {
 		return step{action: "kill-leader-after", service: command, lasts: g.between(time.Second, 8*time.Second)}
 	}
-	sc.steps = []step{{action: "open-cluster", settled: true}, unreliable(), peak, election(pick(g, "order_machine", "request_machine", "admit"))}
+	sc.steps = []step{{action: "open-cluster", settled: true}, unreliable(), peak, election(g.pick("order_machine", "request_machine", "admit"))}
 	for n := range 4 {
-		release := composeKeys{"services.web.image": fmt.Sprint("web:", n+2, pick(g, "", "", "-crash"))}
-		st := pick(g, step{action: "deploy", edit: release}, step{action: "deploy", edit: withData},
+		release := composeKeys{"services.web.image": fmt.Sprint("web:", n+2, g.pick("", "", "-crash"))}
+		st := g.pick(step{action: "deploy", edit: release}, step{action: "deploy", edit: withData},
 			step{action: "lose-machine"}, step{action: "drain-machine"}, step{action: "rehearse"},
 			step{action: "load", n: quietRate, lasts: g.between(20*time.Second, 90*time.Second)},
 			step{action: "partition", host: g.intn(3), lasts: g.between(time.Second, 20*time.Second)})
@@ -89,7 +89,7 @@ func poolScenario(seed uint64) scenario {
 	if g.chance(0.4) {
 		sc.steps = append(sc.steps, step{action: "deploy", edit: composeKeys{keyPool: ""}})
 	}
-	sc.steps = append(sc.steps, election(pick(g, "drain_machine", "delete_machine")), step{action: "expect-empty-pool"})
+	sc.steps = append(sc.steps, election(g.pick("drain_machine", "delete_machine")), step{action: "expect-empty-pool"})
 	return sc
 }
 

@@ -30,11 +30,11 @@ func withSideProjects(sc scenario, g generator, forced bool) scenario {
 			sc.hosts[n].spareMiB += 128 * int64(1+len(sc.project.services())/len(sc.hosts))
 		}
 	}
-	for _, project := range pick(&g, []string{"pr-1"}, []string{"staging"}, []string{"staging", "pr-1"}, []string{"pr-1", "pr-2"}) {
+	for _, project := range g.pick([]string{"pr-1"}, []string{"staging"}, []string{"staging", "pr-1"}, []string{"pr-1", "pr-2"}) {
 		g.project = sc.project
 		at := 0
 		for n, st := range g.sideSteps() {
-			st.project, st.settled, st.after = project, g.chance(0.3), g.between(0, pick(&g, 3*time.Second, 30*time.Second))
+			st.project, st.settled, st.after = project, g.chance(0.3), g.between(0, g.pick(3*time.Second, 30*time.Second))
 			if st.service != "" {
 				st.service = state.Qualify(project, st.service)
 			}
@@ -51,7 +51,7 @@ func (g *generator) sideSteps() []step {
 		"deploy", "rollback", "restart", "run-job", "stop", "scale", "crash", "crash-all", "exit", "hang",
 		"backup", "verify", "restore", "move", "recover", "switch", "failover",
 	}
-	steps := []step{{action: "deploy", lasts: pick(g, 0, 0, 30*time.Second, 2*time.Minute)}}
+	steps := []step{{action: "deploy", lasts: g.pick(0, 0, 30*time.Second, 2*time.Minute)}}
 	for count := 2 + g.intn(4); len(steps) < count; {
 		st := g.nextStep()
 		if st.action == "edit" {

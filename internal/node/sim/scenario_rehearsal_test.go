@@ -45,10 +45,10 @@ func withRehearsal(sc scenario, g generator, forced bool) scenario {
 	if g.some("migrate") != "" && g.chance(0.4) {
 		steps = append(steps, step{action: "deploy", edit: composeKeys{"services.migrate.image": g.nextImage("migrate")}})
 	}
-	for _, tag := range []string{"1", "2"}[:pick(&g, 1, 1, 2)] {
-		st := rehearsalOf(tag+pick(&g, "", "", "-"+string(crashes)), pick(&g, "2s", "15s"))
-		st.edit.set("migrate", "x-deploy.rehearsal.max_duration", pick(&g, "", "10s"))
-		st.host, st.n, st.after = g.intn(len(g.hosts)), pick(&g, rehearseAsAdmin, rehearsePrivately), g.between(0, 3*time.Second)
+	for _, tag := range []string{"1", "2"}[:g.pick(1, 1, 2)] {
+		st := rehearsalOf(tag+g.pick("", "", "-"+string(crashes)), g.pick("2s", "15s"))
+		st.edit.set("migrate", "x-deploy.rehearsal.max_duration", g.pick("", "10s"))
+		st.host, st.n, st.after = g.intn(len(g.hosts)), g.pick(rehearseAsAdmin, rehearsePrivately), g.between(0, 3*time.Second)
 		if g.chance(0.15) {
 			st.lasts = g.between(time.Second, 12*time.Second)
 		}
@@ -60,7 +60,7 @@ func withRehearsal(sc scenario, g generator, forced bool) scenario {
 			st = clockStep(&g)
 		}
 		st.action, st.after = midRehearsal+st.action, g.between(0, 6*time.Second)
-		st.host = pick(&g, atOperation, atOperation, atPartner, atLeader)
+		st.host = g.pick(atOperation, atOperation, atPartner, atLeader)
 		steps = append(steps, st)
 	}
 	sc.steps = slices.Concat(sc.steps, steps)

@@ -52,12 +52,12 @@ func withSleep(sc scenario, g generator, forced bool) scenario {
 		return sc
 	}
 	keys := sleepers()
-	keys.set("wiki", "x-autoscale.park", pick(&g, "", "30s", "10m"))
+	keys.set("wiki", "x-autoscale.park", g.pick("", "30s", "10m"))
 	sc.project = sc.project.with(keys)
 	g.project = sc.project
 	for range 3 + g.intn(4) {
-		at, sleeper := g.intn(len(sc.steps)), pick(&g, "wiki", "mailer")
-		st := pick(&g,
+		at, sleeper := g.intn(len(sc.steps)), g.pick("wiki", "mailer")
+		st := g.pick(
 			step{action: "request", service: "wiki"}, step{action: "request", service: "wiki"},
 			step{action: "enqueue", service: "mailer"}, step{action: "enqueue", service: "mailer"},
 			step{action: "mute-nginx"}, step{action: "restart", service: sleeper}, step{action: "stop", service: "queue"},
@@ -66,7 +66,7 @@ func withSleep(sc scenario, g generator, forced bool) scenario {
 		if st.project = sc.steps[at].project; st.service != "" {
 			st.service = state.Qualify(st.project, st.service)
 		}
-		st.host, st.lasts = g.intn(len(sc.hosts)), pick(&g, time.Second, 2*simIdle)
+		st.host, st.lasts = g.intn(len(sc.hosts)), g.pick(time.Second, 2*simIdle)
 		st.settled, st.after = g.chance(0.5), g.between(simIdle/2, 2*simIdle)
 		sc.steps = slices.Insert(sc.steps, afterAimed(sc.steps, at+1), st)
 	}

@@ -43,7 +43,7 @@ func withCalls(sc scenario, g generator, forced bool) scenario {
 	keys := internalKeys("backend")
 	addService(keys, "backend", "backend:1")
 	keys.set("backend", keyReplicas, strconv.Itoa(1+g.intn(3)))
-	keys.set("web", "x-ingress.internal", pick(&g, "", "true"))
+	keys.set("web", "x-ingress.internal", g.pick("", "true"))
 	if sc.project.has("wiki", "x-ingress") {
 		maps.Copy(keys, internalKeys("wiki"))
 		keys.set("wiki", "x-ingress.hosts", "")
@@ -52,9 +52,9 @@ func withCalls(sc scenario, g generator, forced bool) scenario {
 	g.project = sc.project
 	for range 1 + g.intn(3) {
 		at := g.intn(len(sc.steps))
-		st := pick(&g,
+		st := g.pick(
 			step{action: "deploy", edit: composeKeys{"services.backend.image": g.nextImage("backend")}},
-			step{action: "deploy", edit: composeKeys{"services.web.x-ingress.internal": pick(&g, "false", "true")}},
+			step{action: "deploy", edit: composeKeys{"services.web.x-ingress.internal": g.pick("false", "true")}},
 			step{action: "restart", service: state.Qualify(sc.steps[at].project, "backend")},
 		)
 		st.project, st.settled, st.after = sc.steps[at].project, g.chance(0.5), g.between(0, 40*time.Second)

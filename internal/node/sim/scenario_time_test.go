@@ -44,7 +44,7 @@ func (g *generator) spreadOver(steps []step, lengths []time.Duration, total time
 		st.after = 15 * time.Second
 		steps = slices.Insert(steps, at, st)
 	}
-	idle := func() step { return step{action: "idle", lasts: pick(g, lengths...)} }
+	idle := func() step { return step{action: "idle", lasts: g.pick(lengths...)} }
 	for total > 0 {
 		st := idle()
 		insert(0, st)
@@ -52,7 +52,7 @@ func (g *generator) spreadOver(steps []step, lengths []time.Duration, total time
 	}
 	if g.chance(0.5) {
 		jump := clockStep(g)
-		jump.action, jump.lasts = pick(g, "clocks", "boot-with-clocks"), lastingSkew
+		jump.action, jump.lasts = g.pick("clocks", "boot-with-clocks"), lastingSkew
 		insert(len(steps)/2, jump)
 	}
 	// The holds of the last steps expire too.
@@ -72,8 +72,8 @@ const lastingSkew = 5*time.Minute + 30*time.Second
 
 // clockStep draws a jump of one clock or of all. Its n is the offset in seconds.
 func clockStep(g *generator) step {
-	offset := pick(g, time.Minute, time.Minute, time.Hour, 10*day, 365*day) * pick[time.Duration](g, 1, -1)
-	st := step{action: pick(g, "clock", "clock", "clocks", "boot-with-clocks"), host: g.intn(len(g.hosts)), n: int(offset.Seconds())}
+	offset := g.pick(time.Minute, time.Minute, time.Hour, 10*day, 365*day) * g.pick[time.Duration](1, -1)
+	st := step{action: g.pick("clock", "clock", "clocks", "boot-with-clocks"), host: g.intn(len(g.hosts)), n: int(offset.Seconds())}
 	if st.lasts = g.between(time.Second, 30*time.Second); g.chance(0.2) {
 		st.lasts = lastingSkew
 	}

@@ -60,8 +60,7 @@ func TestReadsInOneInstanceAndForgetsWhatIsOld(t *testing.T) {
 		go func() { defer close(done); _ = r.Run(ctx) }()
 		expect := func(what string, after time.Duration, want map[string]float64, failure string) {
 			t.Helper()
-			time.Sleep(after)
-			synctest.Wait()
+			synctest.Sleep(after)
 			if got := r.Values(); !maps.Equal(got, want) {
 				t.Errorf("%s: %v, want %v", what, got, want)
 			}

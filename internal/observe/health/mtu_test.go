@@ -23,8 +23,7 @@ func TestHostsBehindASmallMTUAreReportedUntilItIsCorrected(t *testing.T) {
 			return address != "c:7946" && !corrected.Load()
 		}})
 		afterARound := func() (detail string) {
-			time.Sleep(3 * pathEvery)
-			synctest.Wait()
+			synctest.Sleep(3 * pathEvery)
 			for _, k := range p.checks(c) {
 				_, detail = k.run(t.Context())
 			}

@@ -96,8 +96,7 @@ func TestAStreamThatEndedIsStartedAgainAfterAPause(t *testing.T) {
 		s, now := f.sampler(Options{Source: src})
 		sample := func() error {
 			_, err := s.Sample(t.Context(), *now, []Target{target(1)})
-			time.Sleep(2 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(2 * time.Millisecond)
 			return err
 		}
 		if err := sample(); err != nil {

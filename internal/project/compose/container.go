@@ -412,16 +412,16 @@ func (b *builder) limits(p place, s types.ServiceConfig) state.Resources {
 			out.MemoryReservation = int64(l.MemoryBytes)
 		}
 	}
-	applyLegacyLimit(b, p.child("cpus"), &out.CPULimit, coresOf(types.NanoCPUs(s.CPUS)), "limits.cpus")
-	applyLegacyLimit(b, p.child("mem_limit"), &out.MemoryLimit, int64(s.MemLimit), "limits.memory")
-	applyLegacyLimit(b, p.child("mem_reservation"), &out.MemoryReservation, int64(s.MemReservation), "reservations.memory")
-	applyLegacyLimit(b, p.child("pids_limit"), &out.PidsLimit, s.PidsLimit, "limits.pids")
+	b.applyLegacyLimit(p.child("cpus"), &out.CPULimit, coresOf(types.NanoCPUs(s.CPUS)), "limits.cpus")
+	b.applyLegacyLimit(p.child("mem_limit"), &out.MemoryLimit, int64(s.MemLimit), "limits.memory")
+	b.applyLegacyLimit(p.child("mem_reservation"), &out.MemoryReservation, int64(s.MemReservation), "reservations.memory")
+	b.applyLegacyLimit(p.child("pids_limit"), &out.PidsLimit, s.PidsLimit, "limits.pids")
 	if s.CPUQuota > 0 {
 		period := s.CPUPeriod
 		if period == 0 {
 			period = 100_000 // kernel default, in µs
 		}
-		applyLegacyLimit(b, p.child("cpu_quota"), &out.CPULimit, math.Round(float64(s.CPUQuota)/float64(period)*1000)/1000, "limits.cpus")
+		b.applyLegacyLimit(p.child("cpu_quota"), &out.CPULimit, math.Round(float64(s.CPUQuota)/float64(period)*1000)/1000, "limits.cpus")
 	}
 	if out.CPULimit > 0 && out.CPULimit < minCores {
 		b.path(p.child("cpu_quota"), fmt.Sprintf("gives %g cores", out.CPULimit), fmt.Sprintf("at least %g", minCores))
@@ -439,7 +439,7 @@ func (b *builder) limits(p place, s types.ServiceConfig) state.Resources {
 const minCores = 0.01
 
 // applyLegacyLimit applies a limit set by a legacy key.
-func applyLegacyLimit[N int64 | float64](b *builder, p place, into *N, n N, other string) {
+func (b *builder) applyLegacyLimit[N int64 | float64](p place, into *N, n N, other string) {
 	if n == 0 {
 		return
 	}

@@ -58,9 +58,9 @@ func InFrontOf(t testing.TB, hosts ...string) (address string) {
 	t.Helper()
 	address = testenv.FreeAddress(t)
 	var config strings.Builder
-	config.WriteString(fmt.Sprintf(external, address))
+	fmt.Fprintf(&config, external, address)
 	for n, host := range hosts {
-		config.WriteString(fmt.Sprintf("    server h%d %s check\n", n+1, host))
+		fmt.Fprintf(&config, "    server h%d %s check\n", n+1, host)
 	}
 	run(t, config.String(), Options{}, func(ctx context.Context) error {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)

@@ -77,7 +77,7 @@ func (r *Runner) checkOthers(ctx context.Context, h *Host) error {
 		if other == h || !other.established() {
 			continue
 		}
-		status, err := query[api.Status](ctx, other, "report_status", nil)
+		status, err := other.query[api.Status](ctx, "report_status", nil)
 		if err != nil {
 			return fmt.Errorf("%s: %w", other.Name, err)
 		}

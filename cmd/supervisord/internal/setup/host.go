@@ -50,7 +50,7 @@ func (h *Host) change(ctx context.Context, function string, v variables) error {
 }
 
 // query runs a function that prints JSON.
-func query[T any](ctx context.Context, h *Host, function string, v variables) (result T, err error) {
+func (h *Host) query[T any](ctx context.Context, function string, v variables) (result T, err error) {
 	out, err := h.call(ctx, function, v, nil)
 	if err != nil {
 		return result, err

@@ -134,7 +134,7 @@ func (r *Runner) closeFirewall(ctx context.Context, h *Host) error {
 	if h.Firewall == "" {
 		return nil
 	}
-	status, err := query[api.Status](ctx, h, "report_status", nil)
+	status, err := h.query[api.Status](ctx, "report_status", nil)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (r *Runner) join(ctx context.Context, h *Host) error {
 	var invitation struct{ Token string }
 	// The first host may have just started.
 	err := r.await(ctx, h, r.Timeout, 0, func(ctx context.Context) (err error) {
-		invitation, err = query[struct{ Token string }](ctx, first, "create_token", nil)
+		invitation, err = first.query[struct{ Token string }](ctx, "create_token", nil)
 		return err
 	})
 	if err != nil {
@@ -188,7 +188,7 @@ func (r *Runner) join(ctx context.Context, h *Host) error {
 
 func (r *Runner) confirm(ctx context.Context, h *Host) error {
 	err := r.await(ctx, h, r.Timeout, 0, func(ctx context.Context) error {
-		status, err := query[api.Status](ctx, h, "report_status", nil)
+		status, err := h.query[api.Status](ctx, "report_status", nil)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func observe(ctx context.Context, h *Host) (view, error) {
 	if err != nil || v.SideProjects == 0 {
 		return v, err
 	}
-	all, err := query[api.Projects](ctx, h, "report_projects", nil)
+	all, err := h.query[api.Projects](ctx, "report_projects", nil)
 	if err != nil {
 		return v, fmt.Errorf("list the projects: %w", err)
 	}
@@ -41,10 +41,10 @@ func observe(ctx context.Context, h *Host) (view, error) {
 
 func observeProject(ctx context.Context, h *Host, project string) (v view, err error) {
 	selection := variables{"side_project": project}
-	if v.Status, err = query[api.Status](ctx, h, "report_status", selection); err != nil || len(v.Databases) == 0 {
+	if v.Status, err = h.query[api.Status](ctx, "report_status", selection); err != nil || len(v.Databases) == 0 {
 		return v, err
 	}
-	databases, err := query[api.Databases](ctx, h, "report_databases", selection)
+	databases, err := h.query[api.Databases](ctx, "report_databases", selection)
 	v.standbys = databases.Standbys
 	return v, err
 }
