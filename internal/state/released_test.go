@@ -156,7 +156,8 @@ func typeName(t reflect.Type) string {
 		return fmt.Sprintf("[%d]%s", t.Len(), typeName(t.Elem()))
 	}
 	// The lists have the names that the types had in their release.
-	released := strings.NewReplacer("state.ServiceAdoption", "state.Takeover", "state.AdoptionState", "state.TakeoverState")
+	released := strings.NewReplacer("state.ServiceAdoption", "state.Takeover", "state.AdoptionState", "state.TakeoverState",
+		"jsontext.Value", "json.RawMessage")
 	return released.Replace(importPath.ReplaceAllString(t.String(), ""))
 }
 

@@ -67,8 +67,11 @@ func reformat(t *rapid.T, n *yaml.Node) {
 			n.Style = yaml.DoubleQuotedStyle
 		}
 	}
-	for _, c := range n.Content {
+	for i, c := range n.Content {
 		reformat(t, c)
+		if n.Kind == yaml.MappingNode && i%2 == 1 && c.Kind == yaml.ScalarNode {
+			c.HeadComment = "" // after it, the encoder would close a flow mapping in the first column, which is not YAML
+		}
 	}
 }
 

@@ -72,31 +72,15 @@ func withLineFeeds(data []byte) []byte {
 	return bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 }
 
-var (
-	markPattern  = regexp.MustCompile(`line (\d+)(?:, column (\d+))?`)
-	leadPattern  = regexp.MustCompile(`^(?:while [a-z ]+ at (?:line \d+(?:, column \d+)?|<unknown position>): )?(?:(?:line \d+(?:, column \d+)?|<unknown position>|offset \d+): )?`)
-	parseProblem = regexp.MustCompile(`did not find|found incompatible|found duplicate %|found undefined tag`)
-)
-
-// syntaxError extracts the position from a parser error. The parser counts
-// lines from 0 in grammar errors and from 1 in scanner errors. If it gives two
-// positions, the last is that of the problem.
+// syntaxError returns a parser's error with its position.
 func syntaxError(file string, data []byte, err error) *Error {
-	text := strings.TrimPrefix(err.Error(), "yaml: ")
 	e := &Error{File: file, Line: 1, Col: 1, Problem: "invalid YAML"}
-	lead := leadPattern.FindString(text)
-	if marks := markPattern.FindAllStringSubmatch(lead, -1); len(marks) > 0 {
-		last := marks[len(marks)-1]
-		e.Line, _ = strconv.Atoi(last[1])
-		if col, err := strconv.Atoi(last[2]); err == nil {
-			e.Col = col
-		}
+	message := strings.TrimPrefix(err.Error(), "yaml: ")
+	if load, ok := errors.AsType[*yaml.LoadError](err); ok {
+		message = load.Message
+		e.Line, e.Col = min(max(load.Mark.Line, 1), lineCount(data)), max(load.Mark.Column, 1)
 	}
-	if parseProblem.MatchString(text) && lead != "" {
-		e.Line = grammarLine(lead)
-	}
-	e.Line = min(max(e.Line, 1), lineCount(data))
-	switch rest := clean(text[len(lead):]); {
+	switch rest := clean(message); {
 	case strings.Contains(rest, "unknown anchor"):
 		// The name may be a password that starts with "*".
 		e.Problem = "invalid YAML: unknown anchor"
@@ -141,19 +125,3 @@ func explainSyntax(e *Error, data []byte) {
 // misplacedSpace matches a line up to a no-break space in its indentation or
 // after its key.
 var misplacedSpace = regexp.MustCompile(`^ *(-|[\w.-]+:)?\x{a0}`)
-
-// grammarLine returns the 1-based line of the last position in lead.
-func grammarLine(lead string) int {
-	if strings.HasSuffix(lead, "<unknown position>: ") {
-		return 1
-	}
-	marks := markPattern.FindAllStringSubmatch(lead, -1)
-	if len(marks) == 0 {
-		return 1
-	}
-	n, err := strconv.Atoi(marks[len(marks)-1][1])
-	if err != nil {
-		return 1
-	}
-	return n + 1
-}
