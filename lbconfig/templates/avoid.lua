@@ -12,12 +12,13 @@
 -- cannot lower the part of a score that this host has seen itself, because the fault may be in its network.
 -- The hosts take turns to test an avoided instance.
 --
--- supervisor/internal/ingress/avoid has the same tests for an nginx without Lua, and TestRulesAgree compares them.
+-- internal/ingress/avoid has the same tests for an nginx without Lua, and TestRulesAgree compares them.
 --
 -- Workers update the records without a lock. A lost update delays a decision by one request.
 local ffi = require "ffi"
 local inflight = require "supervisord_inflight"
 local now = require("supervisord_native").now
+local overload = require "supervisord_overload"
 local strikes = require "supervisord_strikes"
 local M = {}
 
@@ -32,6 +33,8 @@ local FLAKY_LIMIT, RARE = 12, 0.03
 local FLAKY_WORTH = 0.25
 -- A request is late after LATE_FACTOR times the siblings' latency plus LATE_EXCESS seconds.
 local LATE_FACTOR, LATE_EXCESS = 5, 0.5
+-- The excess while heavy requests are limited. They then fill the workers of each healthy instance in turn.
+local CROWDED_EXCESS = 3
 -- The seconds after which a late request counts as hanging.
 local HANGS_AFTER = 10
 -- The errors in a row with which a slow instance counts as failing.
@@ -199,7 +202,8 @@ end
 
 -- is_late compares an attempt with the siblings' requests in general, and with their latest on its route.
 local function is_late(attempt)
-    local excess, route = now() - attempt.began - LATE_EXCESS, attempt.route
+    local allowed = overload.is_crowded(attempt.site.load, now()) and CROWDED_EXCESS or LATE_EXCESS
+    local excess, route = now() - attempt.began - allowed, attempt.route
     if excess <= 0 then
         return false
     end

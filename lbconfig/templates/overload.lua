@@ -58,6 +58,10 @@ function M.is_limited(q, now)
     return now < q.troubled_until and q.limit + q.heavy_limit > 0
 end
 
+function M.is_crowded(q, now)
+    return now < q.troubled_until and q.heavy_limit > 0
+end
+
 -- depth returns the number of requests that have a slot of an instance.
 function M.depth(s)
     return inflight.count(s.slots) + inflight.count(s.heavy_slots)
@@ -194,7 +198,7 @@ function M.take_report(site, now)
     local seconds = q.counted_from > 0 and now - q.counted_from or 0
     q.counted_from = now
     return string.format('{"seconds":%.3f,"instances":%d,"limits_all":%s,"limits_heavy":%s,"heavy":{%s},"others":{%s}}',
-        seconds, in_service(site), is_troubled and q.limit > 0, is_troubled and q.heavy_limit > 0,
+        seconds, in_service(site), is_troubled and q.limit > 0, M.is_crowded(q, now),
         take_counts(q.heavy, open(site, "heavy_slots"), inflight.heavy_slots(site.held)),
         take_counts(q.others, open(site, "slots"), inflight.slots(site.held)))
 end

@@ -122,7 +122,9 @@ func (c *crowd) measure(in step) {
 	c.latency.add(usual, count)
 	c.sentAt.add(in.now-took, count)
 	c.level.add(then.open, count)
-	c.overtaken.add(then.open-(now.ended-then.ended), count)
+	// A quick response may come from the only instance with a free worker. So a level counts only once it has
+	// lasted long enough for the requests in the other instances to become late.
+	c.overtaken.add(min(then.open-(now.ended-then.ended), in.before(crowdTolerance).open), count)
 }
 
 func (c *crowd) tolerated() float64 { return crowdTolerance + excuseFactor*c.excused }
