@@ -33,7 +33,7 @@ func FlagHelp(c *cobra.Command) string {
 			group.AddFlag(local.Lookup(name))
 			grouped[name] = true
 		}
-		sections.WriteString(section(title, group.FlagUsages()))
+		sections.WriteString(section(title, FlagLines(group)))
 	}
 	rest := pflag.NewFlagSet("", pflag.ContinueOnError)
 	local.VisitAll(func(f *pflag.Flag) {
@@ -41,7 +41,7 @@ func FlagHelp(c *cobra.Command) string {
 			rest.AddFlag(f)
 		}
 	})
-	return section("Flags", rest.FlagUsages()) + sections.String()
+	return section("Flags", FlagLines(rest)) + sections.String()
 }
 
 // section returns an empty line, the title and the lines, or "" if there are no lines.
@@ -87,7 +87,7 @@ func usage(c *cobra.Command) string {
 	if c.HasHelpSubCommands() {
 		title = "Topics"
 	}
-	return text + section(title, Summaries(c.Commands(), "  ")) + FlagHelp(c) + section("Global flags", c.InheritedFlags().FlagUsages())
+	return text + section(title, Summaries(c.Commands(), "  ")) + FlagHelp(c) + section("Global flags", FlagLines(c.InheritedFlags()))
 }
 
 // Summaries returns one line for each visible command or topic, followed by its subcommands.
@@ -99,4 +99,18 @@ func Summaries(commands []*cobra.Command, indent string) string {
 		}
 	}
 	return b.String()
+}
+
+// FlagLines lists flags with their descriptions. It leaves out the "[=true|false]" that pflag writes after a switch.
+func FlagLines(flags *pflag.FlagSet) string {
+	plain := pflag.NewFlagSet("", pflag.ContinueOnError)
+	plain.SortFlags = flags.SortFlags
+	flags.VisitAll(func(f *pflag.Flag) {
+		shown := *f
+		if f.Value.Type() == "bool" {
+			shown.Value = struct{ pflag.Value }{f.Value}
+		}
+		plain.AddFlag(&shown)
+	})
+	return plain.FlagUsages()
 }

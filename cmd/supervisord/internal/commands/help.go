@@ -20,7 +20,7 @@ func addHelp(root *cobra.Command, groups []group) {
 		commands,
 		{
 			Use: "flags", Short: "List the global flags and their variables",
-			Long: "Global flags:\n" + root.PersistentFlags().FlagUsages() + "\n" + variablesHelp +
+			Long: "Global flags:\n" + cli.FlagLines(root.PersistentFlags()) + "\n" + variablesHelp +
 				"\n\n-h or --help shows a command's help. \"supervisord --version\" or -v prints the version.",
 		},
 		{Use: "exit-codes", Short: "List the exit codes", Long: cli.ExitHelp},
