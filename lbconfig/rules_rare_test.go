@@ -34,6 +34,8 @@ func TestRareWorkloads(t *testing.T) {
 		{5, "full_with_hangs", "requests that hang free their slots", completes(0.6)},
 		{1, "full_then_slow", "a limit that costs throughput ends", run.isNoWorse},
 		{2, "full_then_polls", "a limit that holds nothing ends", run.isNoWorse},
+		{700027, "", "a delay says nothing once the other requests pause", holdsAtMost(3)},
+		{700310, "", "a delay that stays without heavy requests remains excused", run.isNoWorse},
 		{2, "long_lock", "a surge without responses starts no trial", holdsAtMost(0)},
 	} {
 		runs, err := play(t.Context(), luajit, tc.seed, 1, 1, tc.kind)

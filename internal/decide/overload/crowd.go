@@ -36,8 +36,9 @@ type crowdLimit struct {
 	peak     sample
 	peakRate float64
 	// excused is a delay that has another cause, because it did not fall after a cut.
-	excused    float64
-	hasExcused bool
+	// isCertain is set if it stayed with nearly no heavy request left in the instances.
+	excused               float64
+	hasExcused, isCertain bool
 }
 
 // sample describes the other requests that have just ended.
@@ -105,6 +106,9 @@ func (c *crowd) measure(in step) {
 	ended, rates := in.Others, in.total.Others
 	if ended.Timed == 0 {
 		// If the others are rare, the limit must rise between them.
+		if rates.Open == 0 && in.now-c.at > fresh {
+			c.delay, c.overtaken = 0, max(0, c.overtaken)
+		}
 		if rates.Open == 0 && in.total.Heavy.Held > 0 && c.sentAt > 0 && c.delay < noDelay {
 			c.overtaken += (max(0, c.overtaken) + 1) * mean(in.elapsed*(excuseFactor-1))
 		}
@@ -129,12 +133,12 @@ func (c *crowd) measure(in step) {
 
 func (c *crowd) tolerated() float64 { return crowdTolerance + excuseFactor*c.excused }
 
-// reviewExcuse excuses a delay that a cut has not shortened. The excuse fades, so that a wrong one does not last.
+// reviewExcuse excuses a delay that a cut has not shortened. An excuse that may be wrong fades.
 func (c *crowd) reviewExcuse(in step) {
 	heavy, others := in.total.Heavy, in.total.Others
 	delay, since := float64(c.delay), float64(c.sentAt)-c.cutAt
 	c.excused = max(0, min(c.excused, delay))
-	if heavy.Held > 0 {
+	if heavy.Held > 0 && !c.isCertain {
 		c.excused *= math.Exp(-in.elapsed / excuseMemory)
 	}
 	// The cut has yet to work if the others are catching up, if the instances work on heavy requests whose
@@ -150,6 +154,7 @@ func (c *crowd) reviewExcuse(in step) {
 		c.peak.delay, c.peak.level = max(c.peak.delay, c.delay), max(c.peak.level, c.level)
 	case since > 1+float64(c.peak.delay) && c.delay > aim*c.peak.delay && !isPending:
 		c.excused, c.hasExcused, c.cutAt = delay, true, 0
+		c.isCertain = float64(c.level) < in.total.hosts+1 && c.clients.leaving == 0
 	}
 }
 
@@ -161,6 +166,9 @@ func (c *crowd) adjust(total load) {
 	c.peakRate = max(c.peakRate, rate)
 	switch {
 	case c.cutAt > 0:
+	case isExcused && c.usual == 0:
+		// No heavy request has ended yet, so their throughput adds nothing.
+		overtaken *= 2
 	case isExcused:
 		overtaken, rate = excuseFactor*overtaken, c.peakRate
 	case c.delay < crowdTolerance/2:
