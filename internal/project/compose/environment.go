@@ -119,7 +119,7 @@ func variablesOf(pairs []string) variables {
 	return all
 }
 
-var envLinePattern = regexp.MustCompile(`line (\d+): (unexpected character|key cannot contain a space|unterminated quoted value)`)
+var envLinePattern = regexp.MustCompile(`line (\d+): (unexpected character|key cannot contain a space|key cannot be empty|unterminated quoted value)`)
 
 func envError(name string, data []byte, err error) *Error {
 	e := &Error{File: name, Line: 1, Col: 1, Problem: "cannot be read as an env file", Want: "lines of the form NAME=value"}
@@ -140,6 +140,7 @@ func envError(name string, data []byte, err error) *Error {
 		e.Problem = map[string]string{
 			"unexpected character":       "unexpected character in a variable name",
 			"key cannot contain a space": "a variable name contains a space",
+			"key cannot be empty":        "a variable has no name",
 			"unterminated quoted value":  "a quoted value has no closing quote",
 		}[m[2]]
 	}

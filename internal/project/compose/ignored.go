@@ -56,13 +56,13 @@ func (b *builder) warnRestartPolicy(p place, s state.Service, config types.Servi
 	if config.Deploy != nil && config.Deploy.RestartPolicy != nil {
 		at := p.child("deploy", "restart_policy")
 		known := []string{"", "any", "none", types.RestartPolicyOnFailure, types.RestartPolicyAlways, types.RestartPolicyUnlessStopped}
-		switch condition := config.Deploy.RestartPolicy.Condition; {
-		case config.Restart != "":
-			b.warn(at, "has no effect: restart takes precedence; set only one of the two")
+		switch condition, written := config.Deploy.RestartPolicy.Condition, b.value(limit); {
 		case !slices.Contains(known, condition):
 			b.warn(at.child("condition"), quote(condition)+" is treated as any: expected none, on-failure or any")
+		case written != nil && written.text != config.Restart:
+			b.warn(limit, "has no effect: deploy.restart_policy takes precedence; set only one of the two")
 		}
-		if config.Restart == "" {
+		if config.Deploy.RestartPolicy.MaxAttempts != nil {
 			limit = at.child("max_attempts")
 		}
 	}

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"strconv"
@@ -30,26 +31,22 @@ func restart(r *report, p place, v *value) {
 	}
 }
 
-// restartOf returns the restart policy, from restart or else
-// deploy.restart_policy, and the number of runs that may fail, which is 0 if
-// unset.
+// restartOf returns the restart policy, and the number of runs that may fail, which is 0 if unset. The loader
+// has merged a known condition of deploy.restart_policy into restart.
 func restartOf(s types.ServiceConfig) (policy string, attempts int) {
 	policy, text, _ := strings.Cut(s.Restart, ":")
 	// An invalid number has already been reported.
 	attempts, _ = strconv.Atoi(text)
-	if policy != "" || s.Deploy == nil || s.Deploy.RestartPolicy == nil {
+	if s.Deploy == nil || s.Deploy.RestartPolicy == nil {
 		return policy, attempts
 	}
 	if most := s.Deploy.RestartPolicy.MaxAttempts; most != nil {
 		attempts = int(min(*most, maxInstances))
 	}
-	switch s.Deploy.RestartPolicy.Condition {
-	case "none":
+	if s.Deploy.RestartPolicy.Condition == "none" {
 		return types.RestartPolicyNo, attempts
-	case types.RestartPolicyOnFailure:
-		return types.RestartPolicyOnFailure, attempts
 	}
-	return types.RestartPolicyAlways, attempts
+	return cmp.Or(policy, types.RestartPolicyAlways), attempts
 }
 
 // jobs identifies the services that run to completion.

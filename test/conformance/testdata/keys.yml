@@ -125,7 +125,7 @@
   with: {services: {web: {cpu_quota: 10000, restart: always, env_file: [{path: vars.env}], ulimits: {nofile: {soft: 5, hard: 9}}}}}
   keys:
     cpu_period: [50000, sent, '"NanoCpus":200000000']
-    deploy.restart_policy: [{condition: none}, warned, "restart_policy: has no effect: restart takes precedence"]
+    deploy.restart_policy: [{condition: none}, warned, "restart: has no effect: deploy.restart_policy takes precedence"]
     env_file.[].format: [raw, sent, '"QUOTED=\"text\""']
     ulimits.*.soft: [6, sent, '"Soft":6']
     ulimits.*.hard: [8, sent, '"Hard":8']
