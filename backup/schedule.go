@@ -57,7 +57,8 @@ func ParseSchedule(text, zone string) (Schedule, error) {
 		return parseEvery(text, trimmed)
 	case strings.HasPrefix(trimmed, "@"):
 		rule, err := parser(cron.Descriptor).Parse(trimmed)
-		if err != nil {
+		// The parser also accepts @manual, which is never due.
+		if err != nil || rule.Next(time.Unix(0, 0).UTC()).IsZero() {
 			return Schedule{}, &ScheduleError{strings.Index(text, "@"), fmt.Sprintf("unknown schedule %q: expected @hourly, @daily, @weekly, @monthly, @yearly or @every DURATION", trimmed)}
 		}
 		return Schedule{rule: rule, zone: loc, hourly: trimmed == "@hourly"}, nil

@@ -92,7 +92,7 @@ func TestScheduleErrorsReportOffset(t *testing.T) {
 		offset int
 	}{
 		{"61 * * * *", 0}, {"0 24 * * *", 2}, {"0  3 * * x", 9}, {"0 3 * *", 7}, {"0 3 * * * 2026", 10}, {" 0 3 32 * *", 5},
-		{"0 0 30 2 *", 4}, {"@fortnightly", 0}, {"@every 6", 7}, {"@every 5s", 7}, {"@every", 6}, {"", 0}, {"TZ=UTC 0 3 * * *", 0},
+		{"0 0 30 2 *", 4}, {"@fortnightly", 0}, {"@manual", 0}, {"@every 6", 7}, {"@every 5s", 7}, {"@every", 6}, {"", 0}, {"TZ=UTC 0 3 * * *", 0},
 	} {
 		_, err := backup.ParseSchedule(c.text, "UTC")
 		wrong, ok := errors.AsType[*backup.ScheduleError](err)
