@@ -156,6 +156,21 @@ func testRequestThatKillsCostsAtMostTwoInstances(t *testing.T, p *private) {
 	}
 }
 
+// A plain nginx would not send it twice either.
+func TestSlowRequestKillsOneWorkerOfTheOnlyInstance(t *testing.T) {
+	t.Parallel()
+	bothWays(t, func(t *testing.T, p *private) {
+		servers, got := counted(t, 1, func(http.ResponseWriter, *http.Request) {
+			time.Sleep(1200 * time.Millisecond)
+			panic(http.ErrAbortHandler)
+		})
+		p.serve(site("a", servers...))
+		if a := p.do("GET /report", "Host: a.test"); a.StatusCode != http.StatusBadGateway || got[0].Load() != 1 {
+			t.Errorf("status %d after %d attempts", a.StatusCode, got[0].Load())
+		}
+	})
+}
+
 func TestGETsSurviveTheDeathOfTheirInstance(t *testing.T) {
 	t.Parallel()
 	bothWays(t, func(t *testing.T, p *private) {

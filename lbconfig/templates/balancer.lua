@@ -620,8 +620,9 @@ function M.again(name)
             end
         end
     end
-    -- The only instance may have lost just one worker or one idle connection.
-    if not chosen and tried[last] == "502" and (ngx.var.upstream_bytes_sent or ""):find("[1-9]") then
+    -- The only instance may have closed an idle connection. A request that took longer may have killed a worker.
+    local is_early = ngx.now() - ngx.req.start_time() < 1
+    if not chosen and is_early and tried[last] == "502" and (ngx.var.upstream_bytes_sent or ""):find("[1-9]") then
         chosen = from
     end
     if wants_asset(site) then
