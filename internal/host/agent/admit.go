@@ -30,11 +30,12 @@ func upToDateElsewhere(c state.Cluster, host string) bool {
 }
 
 // hasImageFiles reports whether a host's statuses cover every image_dir of the active revisions, except in previews.
+// A side project's failed copy must not keep the main project's visitors away.
 func hasImageFiles(c state.Cluster, statuses map[string]state.FilesStatus) bool {
 	for name, s := range c.Services() {
 		for _, f := range imagefiles.Entries(s) {
 			status, known := statuses[imagefiles.CopyID(s, f)]
-			if (!known || status.Error != "") && !c.InPreview(name) {
+			if (!known && !c.InPreview(name)) || (status.Error != "" && c.For(name).Scope() == "") {
 				return false
 			}
 		}
