@@ -11,6 +11,7 @@ import (
 )
 
 func TestPastedIdentityMayHaveSpaces(t *testing.T) {
+	//lint:ignore SA1019 Most existing keys are of this kind.
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ func TestPackedObjects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,10 +45,12 @@ func proofOf(t *testing.T, m backup.Manifest) backup.Proof {
 // Anyone with write access to a target can forge a self-consistent backup, but
 // it does not match the cluster's record.
 func TestReplacedBackupIsRejected(t *testing.T) {
+	//lint:ignore SA1019 Most existing keys are of this kind.
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
 	}
+	//lint:ignore SA1019 Most existing keys are of this kind.
 	other, _ := age.GenerateX25519Identity()
 	to := func(keys ...*age.X25519Identity) func(*backup.Job) {
 		return func(j *backup.Job) {

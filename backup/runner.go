@@ -174,6 +174,7 @@ func Recipients(keys []string) ([]age.Recipient, error) {
 			return nil, errors.New("encrypt_to: got a private key, expected a public key (age1…)")
 		}
 	}
+	//lint:ignore SA1019 The successor rejects X25519 keys, which existing compose files have.
 	out, err := age.ParseRecipients(strings.NewReader(strings.Join(keys, "\n")))
 	if err != nil {
 		return nil, fmt.Errorf("encrypt_to: %w", err)

@@ -120,7 +120,7 @@ func (u *brokenUpload) Commit(ctx context.Context) error {
 }
 
 func TestBackupAndRestore(t *testing.T) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestBackupAndRestore(t *testing.T) {
 				}
 			}
 			if c.keys != nil {
-				other, _ := age.GenerateX25519Identity()
+				other, _ := age.GenerateHybridIdentity()
 				for _, keys := range [][]age.Identity{nil, {other}} {
 					if err := backup.Verify(t.Context(), sink.NewDir(one), place, m, keys, nil); !errors.Is(err, backup.ErrNoKey) {
 						t.Errorf("with %d other keys: %v", len(keys), err)
@@ -278,7 +278,7 @@ func TestRemoveFromFullTarget(t *testing.T) {
 
 // A flipped bit anywhere in the archive or the manifest is detected.
 func TestBackupCorruptionIsDetected(t *testing.T) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

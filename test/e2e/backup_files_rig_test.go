@@ -63,7 +63,7 @@ func newDepot(t *testing.T, image, file string, dirs ...string) *depot {
 	t.Helper()
 	binary, _ := build(t)
 	objects := s3mem.New()
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -41,7 +41,7 @@ func startPostgresVault(t *testing.T, hang func(*http.Request) bool) *vault {
 		<-r.Context().Done()
 	}))
 	t.Cleanup(bucket.Close)
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

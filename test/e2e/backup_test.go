@@ -27,7 +27,7 @@ const dbPassword = "correct-horse-battery"
 type vault struct {
 	*site
 	dir, s3 string
-	key     *age.X25519Identity
+	key     *age.HybridIdentity
 	bucket  *httptest.Server
 	objects gofakes3.Backend
 }
@@ -67,7 +67,7 @@ func startVaultBehind(t testing.TB, binary, keys string, network *cutter) *vault
 	network.handler = gofakes3.New(mem, gofakes3.WithLogger(gofakes3.DiscardLog())).Server()
 	bucket := httptest.NewServer(network)
 	t.Cleanup(bucket.Close)
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ func newArchived(t testing.TB, db string) *archived {
 	network.handler = gofakes3.New(objects, gofakes3.WithLogger(gofakes3.DiscardLog())).Server()
 	bucket := httptest.NewServer(network)
 	t.Cleanup(bucket.Close)
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func TestRebuild(t *testing.T) {
 	d := &depot{vault: &vault{site: s, dir: filepath.Join(laptop, "backups")}}
 	text, err := os.ReadFile(filepath.Join(laptop, "age.key"))
 	d.must(err)
-	d.key, err = age.ParseX25519Identity(strings.TrimSpace(string(text)))
+	d.key, err = age.ParseHybridIdentity(strings.TrimSpace(string(text)))
 	d.must(err)
 	about := readStored(t, laptop)
 

@@ -66,7 +66,7 @@ func startStored(t *testing.T, s *site, tools string) (d *depot, continuous stri
 	text, err := os.ReadFile(filepath.Join(s.Dir, "age.key"))
 	d = &depot{vault: &vault{site: s, dir: filepath.Join(s.Dir, "backups")}}
 	d.must(err)
-	d.key, err = age.ParseX25519Identity(strings.TrimSpace(string(text)))
+	d.key, err = age.ParseHybridIdentity(strings.TrimSpace(string(text)))
 	d.must(err)
 	file := strings.NewReplacer("image: POSTGRES", "image: "+dbtest.PostgresImage(t), "TOOLS", tools, "DIR", s.Dir,
 		"TARGETS", fmt.Sprintf("to: [%s], encrypt_to: [%s], verify: never", d.dir, d.key.Recipient())).Replace(storedFile)
@@ -91,7 +91,7 @@ func TestRecordStoredBackups(t *testing.T) {
 	}
 	tools := toolImage(t)
 	s := newSite(t, releases.Binary(t, *recordBackups), "1s")
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err = errors.Join(err, os.WriteFile(filepath.Join(s.Dir, "age.key"), []byte(key.String()+"\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}

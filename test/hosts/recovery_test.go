@@ -139,7 +139,7 @@ func listenOn(ctx context.Context, h *hosts.Host, address string) (l net.Listene
 
 func growFromOneHost(s *scene) {
 	first := s.Hosts[0]
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	s.must(err)
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
 		return h.Write(ctx, "/etc/supervisord/age.key", key.String())

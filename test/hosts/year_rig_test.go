@@ -178,7 +178,7 @@ func (y *year) install() {
 	shop, postgres, redis := s.shopImage("year"), dbtest.PostgresImage(s.T), dbtest.RedisImage(s.T)
 	archive := filepath.Join(s.dir, "year.tar")
 	s.command("docker", "save", "-o", archive, shop, postgres, redis)
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	s.must(err)
 	s.onAll(func(ctx context.Context, h *hosts.Host) error {
 		// Longer timeouts keep a busy machine from causing elections and failovers.

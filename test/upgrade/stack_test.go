@@ -140,6 +140,7 @@ func databases() map[string]database {
 // engine's name.
 func (s *stack) addDatabases(engines ...string) {
 	image := dbtest.Image(s.t)
+	//lint:ignore SA1019 Most existing keys are of this kind.
 	key, err := age.GenerateX25519Identity()
 	must(s.t, err)
 	must(s.t, os.WriteFile(s.key, []byte(key.String()+"\n"), 0o600))

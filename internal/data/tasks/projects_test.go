@@ -82,7 +82,7 @@ func (f *restoreFixture) stored(service string) []string {
 // encrypt gives the main project an age key, and its database the default port.
 func (f *restoreFixture) encrypt() {
 	f.t.Helper()
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -159,7 +159,7 @@ func (o *outage) commit(cmds ...state.Command) {
 
 // newKey replaces the identity file and returns the new public key.
 func (o *outage) newKey() string {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	o.check(err)
 	o.check(os.WriteFile(o.identity, []byte(key.String()), 0o600))
 	return key.Recipient().String()

@@ -11,7 +11,7 @@ import (
 )
 
 func TestUnusableKeyFilesAreReportedWithOtherErrors(t *testing.T) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -149,7 +149,7 @@ func TestSideProjectDirectory(t *testing.T) {
 	h := withMain(t, sideFiles("shop"))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	must(t, err)
 	first, second := "# first\n"+identity.String(), "# second\n"+identity.String()
 	for _, key := range []string{first, second} {

@@ -12,6 +12,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	strictjson "sigs.k8s.io/json"
@@ -123,7 +124,7 @@ func (all manifests) problems(key string) (found []string) {
 func (all manifests) podProblems(pod *corev1.PodTemplateSpec) (found []string) {
 	for _, names := range []map[string]string{pod.Labels, pod.Annotations} {
 		for name := range names {
-			found = append(found, validation.IsQualifiedName(name)...)
+			found = append(found, content.IsLabelKey(name)...)
 		}
 	}
 	volumes := map[string]bool{}
