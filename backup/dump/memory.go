@@ -14,9 +14,10 @@ const memoryScript = `
 for file in /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; do
 	[ ! -r "$file" ] || echo "limit:$(cat "$file")"
 done
-for file in /sys/fs/cgroup/memory.swap.max /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes; do
-	[ ! -r "$file" ] || echo "swap:$(cat "$file")"
-done
+file=/sys/fs/cgroup/memory.swap.max
+[ ! -r $file ] || echo "swap:$(cat $file)"
+file=/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes
+[ ! -r $file ] || echo "both:$(cat $file)"
 [ ! -r /proc/meminfo ] || cat /proc/meminfo
 `
 
@@ -29,21 +30,26 @@ type memory struct {
 }
 
 func (t tools) memory(ctx context.Context) (memory, error) {
-	m := memory{limit: math.MaxInt64, available: math.MaxInt64}
 	out, err := t.ask(ctx, memoryScript, "")
 	if err != nil {
-		return m, fmt.Errorf("read the memory limit: %w", err)
+		return memory{}, fmt.Errorf("read the memory limit: %w", err)
 	}
+	return parseMemory(out), nil
+}
+
+// parseMemory reads the output of memoryScript.
+func parseMemory(out string) memory {
+	m := memory{limit: math.MaxInt64, available: math.MaxInt64}
 	if limit, err := strconv.ParseInt(field(out, "limit"), 10, 64); err == nil {
 		m.limit = limit
 	}
 	if kib, err := strconv.ParseInt(strings.TrimSuffix(field(out, "MemAvailable"), " kB"), 10, 64); err == nil {
 		m.available = kib << 10
 	}
-	// Under cgroup v1, the swap limit includes the memory.
-	swap, free := field(out, "swap"), field(out, "SwapFree")
-	m.canSwap = free != "" && free != "0 kB" && swap != "0" && swap != field(out, "limit")
-	return m, nil
+	// Cgroup v2 limits the swap alone, and v1 the sum of memory and swap.
+	free, both := field(out, "SwapFree"), field(out, "both")
+	m.canSwap = free != "" && free != "0 kB" && field(out, "swap") != "0" && (both == "" || both != field(out, "limit"))
+	return m
 }
 
 // budget returns the memory that a load may use: half of what a server of the given size leaves free.
