@@ -25,7 +25,7 @@ func (m *mysql) Load(ctx context.Context, dump io.Reader, c backup.Content, into
 	if err != nil {
 		return nil, err
 	}
-	if m.Fresh && len(c.Databases) > 0 && errors.Is(m.CheckRestore(ctx, c), ErrCannotRestore) {
+	if m.Fresh && len(c.Databases) > 0 && errors.Is(m.mayCreate(ctx, c), ErrCannotRestore) {
 		// The account may use only its own databases. They hold no data yet, so it is safe
 		// to replace them.
 		m.Scratch = true

@@ -10,9 +10,18 @@ import (
 	"github.com/supervisord/supervisord/backup"
 )
 
-// CheckRestore checks that the account may create the databases that a restore needs: one
-// to load into, and one for the replaced tables.
+// CheckRestore checks the account's privileges. On a fresh server, any account can replace its own databases.
 func (m *mysql) CheckRestore(ctx context.Context, c backup.Content) error {
+	err := m.mayCreate(ctx, c)
+	if m.Fresh && len(c.Databases) > 0 && errors.Is(err, ErrCannotRestore) {
+		return nil
+	}
+	return err
+}
+
+// mayCreate checks that the account may create the databases that a restore needs: one
+// to load into, and one for the replaced tables.
+func (m *mysql) mayCreate(ctx context.Context, c backup.Content) error {
 	needed := []string{RestorePrefix + "0"}
 	for _, d := range c.Databases {
 		needed = append(needed, fit(d.Name, kept+"0"))

@@ -262,6 +262,7 @@ func (n *Node) agentOptions(p Parts, log *slog.Logger) agent.Options {
 	if p.Logs != nil {
 		o.SaveLog = p.Logs.SaveFailed
 		o.SaveStoppedLog = p.Logs.SaveStopped
+		o.ReadLog = p.Logs.ReadEnd
 	}
 	if p.Peers != nil {
 		o.Ping = func(ctx context.Context, h state.Host) error {

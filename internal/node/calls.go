@@ -28,6 +28,9 @@ func (n *Node) Serve(s *peer.Server, servers membership.Servers) {
 		peer.Data.Serve(s, func(ctx context.Context, o exchange.DataOrder, to, _ io.Writer) error {
 			return tasks.Sender{Runner: n.Tasks}.Send(ctx, peer.Caller(ctx), o, to)
 		})
+		peer.BackupFile.Serve(s, func(ctx context.Context, o exchange.BackupFileOrder, to, _ io.Writer) error {
+			return tasks.Sender{Runner: n.Tasks}.SendBackupFile(ctx, peer.Caller(ctx), o, to)
+		})
 	}
 	if n.Candidates != nil {
 		peer.Candidates.Serve(s, func(ctx context.Context, q peer.CandidatesQuery) ([]state.Candidate, error) {

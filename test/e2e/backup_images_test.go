@@ -162,18 +162,18 @@ func TestBackupsWithCommonImages(t *testing.T) {
 		v.writeFile("my.conf", "no_such_setting = 1\n")
 		v.expect(1, `unrecognized configuration parameter "no_such_setting"`, "backup", "verify", v.backups("gis").Backups[0].ID)
 	})
-	t.Run("an account that cannot restore", func(t *testing.T) {
+	t.Run("a generated root password", func(t *testing.T) {
 		v := with(t)
 		v.sh("wordpress-db", blog+`"CREATE TABLE t AS SELECT 1 AS n"`)
 		id := v.backUp("wordpress-db")
-		const why = "may not create databases; set MYSQL_ROOT_PASSWORD"
-		if out, _ := v.command("", "status", "--json"); !strings.Contains(out, "backup_unrestorable") || !strings.Contains(out, why) {
-			t.Errorf("status does not report the problem:\n%s", out)
+		if out, _ := v.command("", "status", "--json"); strings.Contains(out, "backup_unrestorable") {
+			t.Errorf("status reports a problem:\n%s", out)
 		}
-		v.expect(1, why, "backup", "verify", id)
-		v.expect(1, why, "backup", "restore", id, "--yes")
+		v.expect(0, "", "backup", "verify", id)
+		v.sh("wordpress-db", blog+`"DELETE FROM t"`)
+		v.expect(0, "the previous data is kept in", "backup", "restore", id, "--yes")
 		if got := v.sh("wordpress-db", blog+`"SELECT n FROM t"`); got != "1" {
-			t.Errorf("after the rejected restore: %q", got)
+			t.Errorf("after the restore: %q", got)
 		}
 	})
 }

@@ -79,3 +79,12 @@ type DataOrder struct {
 	// The data is requested again after the service has stopped.
 	Ahead bool `json:"ahead,omitempty"`
 }
+
+// BackupFileOrder requests a file of the backup that a task of the requesting host restores.
+type BackupFileOrder struct {
+	Task    string `json:"task"`
+	Service string `json:"service"`
+	// Target is the directory that has the backup, and Name the file's path in it.
+	Target string `json:"target"`
+	Name   string `json:"name"`
+}

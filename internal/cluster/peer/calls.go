@@ -70,6 +70,8 @@ const (
 	Tasks Call[None, []exchange.TaskProgress] = "tasks"
 	// Data writes a service's data for a task of the caller.
 	Data Stream[exchange.DataOrder] = "data"
+	// BackupFile writes a file of a backup that the caller restores.
+	BackupFile Stream[exchange.BackupFileOrder] = "backup-file"
 	// Migrations rehearses migrations, and writes the progress and the result.
 	Migrations Stream[json.RawMessage] = "migrations"
 	// Check runs the host's part in a rehearsal of the host pool, and returns the reason that it failed.

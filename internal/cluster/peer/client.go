@@ -149,6 +149,11 @@ func (c *Client) Data(ctx context.Context, address string, o exchange.DataOrder,
 	return Data.Call(ctx, c, address, o, to, io.Discard)
 }
 
+// BackupFile makes the call of the same name.
+func (c *Client) BackupFile(ctx context.Context, address string, o exchange.BackupFileOrder, to io.Writer) error {
+	return BackupFile.Call(ctx, c, address, o, to, io.Discard)
+}
+
 // RehearseMigrations makes the call Migrations.
 func (c *Client) RehearseMigrations(ctx context.Context, address string, order json.RawMessage, to io.Writer) error {
 	return Migrations.Call(ctx, c, address, order, to, io.Discard)

@@ -85,8 +85,17 @@ func (k dumpKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *st
 		cmd.Detail, err = k.restoreAs(ctx, c, w, note, name)
 		return err
 	}
+	detail, resumed, err := swapper(k).resumeSwap(ctx, w)
+	if resumed {
+		cmd.Detail = detail
+		return err
+	}
 	if !note.Loaded && w.task.Committed {
 		return doubtful{errors.New("this host has lost its record of the restore")}
+	}
+	if note.Attempts == 0 && k.needsNewStorage(ctx, c, w.task) {
+		cmd.Detail, err = k.restoreNewStorage(ctx, c, w)
+		return err
 	}
 	if !note.Loaded {
 		if note, err = k.loadCopy(ctx, c, w, note); err != nil {
@@ -189,11 +198,16 @@ func (k dumpKind) dropInterrupted(ctx context.Context, c state.Cluster, w *work,
 // destination returns the tools for the server that a task restores into.
 func (k dumpKind) destination(c state.Cluster, t state.Task, note loadNote) (dump.Engine, error) {
 	service := restoredService(t)
+	return k.restoredDatabase(c, service, restoreOptions(c, service, note.Source))
+}
+
+// restoreOptions returns the options for a restore of the backup of source into a service.
+func restoreOptions(c state.Cluster, service, source string) dump.Options {
 	// If the backup's service is gone, the destination is its successor.
-	_, sourceExists := c.Service(note.Source)
-	fromSibling := sourceExists && note.Source != service
-	fromOtherProject := !c.Owns(note.Source)
-	return k.restoredDatabase(c, service, dump.Options{Strict: true, Copy: fromSibling || fromOtherProject, NoPasswords: fromOtherProject})
+	_, sourceExists := c.Service(source)
+	fromSibling := sourceExists && source != service
+	fromOtherProject := !c.Owns(source)
+	return dump.Options{Strict: true, Copy: fromSibling || fromOtherProject, NoPasswords: fromOtherProject}
 }
 
 // awaitDestination waits until the destination accepts commands, or has left this host.

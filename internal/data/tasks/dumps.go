@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/backup/dump"
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
 	"github.com/supervisord/supervisord/internal/base/tempname"
+	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -28,7 +29,9 @@ func (k dumpKind) take(ctx context.Context, c state.Cluster, w *work, job backup
 	if err == nil {
 		err = describeBackup(c, m, job.Signer, copies, "", cmd)
 	}
-	if err == nil {
+	// Without root, a new server restores the backup.
+	hasOtherWay := plan.HasUnknownRoot(c.Spec.Services[w.task.Service]) && len(plan.ReplaceableStorage(c, w.task.Service)) > 0
+	if err == nil && !hasOtherWay {
 		k.noteUnrestorable(ctx, db, m.Content, cmd)
 	}
 	return err
@@ -51,7 +54,7 @@ func (k dumpKind) tryRestore(ctx context.Context, s state.Service, w *work, a ar
 		defer cancel()
 		err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
 	}()
-	db, err := k.database(s, id, dump.Options{Strict: true})
+	db, err := k.database(s, id, dump.Options{Strict: true, Fresh: plan.HasUnknownRoot(s)})
 	if err != nil {
 		return "", err
 	}
@@ -208,9 +211,12 @@ func (k dumpKind) recover(ctx context.Context, _ state.Cluster, w *work, cmd *st
 		return err
 	}
 	var got recovered
-	err = mover(k).fillDatabase(ctx, w, spec, func(s state.Service) (err error) {
-		got, err = k.fillData(ctx, w, s)
-		return err
+	err = mover(k).fillDatabase(ctx, w, spec, func(s state.Service) error {
+		scratch := Scratch{Task: t.ID, Name: tempname.New("recover"), Spec: s.Container, Keep: true}
+		return k.onNewServer(ctx, w, s, scratch, dump.Options{Strict: true}, func(db dump.Engine) (err error) {
+			got, err = k.restoreNewest(ctx, w, db)
+			return err
+		})
 	})
 	if err != nil {
 		return err
@@ -228,31 +234,31 @@ type recovered struct {
 	replaced
 }
 
-// fillData restores a backup into a service's volumes, using a temporary
-// container of the service.
-func (k dumpKind) fillData(ctx context.Context, w *work, s state.Service) (got recovered, err error) {
+// onNewServer starts a temporary server of a service on empty storage, calls fill, and shuts the server down cleanly.
+func (k dumpKind) onNewServer(ctx context.Context, w *work, s state.Service, scratch Scratch, o dump.Options, fill func(dump.Engine) error) (err error) {
 	w.progress.Enter("start")
-	id, err := k.Containers.StartScratch(ctx, Scratch{Task: w.task.ID, Name: tempname.New("recover"), Spec: s.Container, Keep: true})
+	id, err := k.Containers.StartScratch(ctx, scratch)
 	if err != nil {
-		return got, err
+		return err
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
 		err = errors.Join(err, k.Containers.RemoveScratch(ctx, id))
 	}()
-	db, err := k.database(s, id, dump.Options{Fresh: true, Strict: true})
+	o.Fresh = true
+	db, err := k.database(s, id, o)
 	if err != nil {
-		return got, err
+		return err
 	}
 	if err := k.awaitScratch(ctx, db, id); err != nil {
-		return got, err
+		return err
 	}
-	if got, err = k.restoreNewest(ctx, w, db); err != nil {
-		return got, err
+	if err := fill(db); err != nil {
+		return err
 	}
 	w.progress.Enter("stop")
-	return got, k.Data.End(ctx, id)
+	return k.Data.End(ctx, id)
 }
 
 // restoreNewest restores the first backup of the task that loads and passes its check.

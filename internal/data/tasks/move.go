@@ -368,7 +368,7 @@ func (m mover) copyData(ctx context.Context, w *work, spec state.Spec, have []by
 }
 
 // Sender sends the data of this host's services to the hosts that they are
-// moving to.
+// moving to, and its backups to the hosts that restore them.
 type Sender struct{ *Runner }
 
 // Send writes a service's data for the move task of the host identified by

@@ -143,6 +143,10 @@ func (s *source) Data(ctx context.Context, _ string, o exchange.DataOrder, to io
 	return s.Send(ctx, "b", o, to)
 }
 
+func (s *source) BackupFile(ctx context.Context, _ string, o exchange.BackupFileOrder, to io.Writer) error {
+	return s.SendBackupFile(ctx, "b", o, to)
+}
+
 func (*source) Tasks(context.Context, string) ([]exchange.TaskProgress, error) { return nil, nil }
 
 type noScratches struct{ Containers }

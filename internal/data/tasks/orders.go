@@ -23,6 +23,8 @@ type Peers interface {
 	// Data fetches a service's data from a host for a move task and writes it
 	// to to.
 	Data(ctx context.Context, address string, o exchange.DataOrder, to io.Writer) error
+	// BackupFile fetches a file of a backup from the host that has it, for a restore.
+	BackupFile(ctx context.Context, address string, o exchange.BackupFileOrder, to io.Writer) error
 }
 
 // Orders handles operators' requests for tasks.
@@ -44,7 +46,10 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if options, ok := pitr.Unrecorded(c, o.Backup); ok && o.Kind == state.TaskRestore && o.RestoreOptions == (state.RestoreOptions{}) {
 		o.RestoreOptions = options
 	}
-	service, host, err := plan.TaskHost(c, plan.TaskOrder{Kind: o.Kind, Service: o.Service, Backup: o.Backup, To: o.To, From: o.From, Empty: o.Empty, Join: o.Join})
+	service, host, err := plan.TaskHost(c, plan.TaskOrder{
+		Kind: o.Kind, Service: o.Service, Backup: o.Backup, To: o.To, From: o.From, Empty: o.Empty, Join: o.Join,
+		Repairs: o.Only == "" && loadsCopy(state.Task{Kind: o.Kind, Backup: o.Backup, To: o.To}),
+	})
 	if err = orderError(err); errors.Is(err, exchange.ErrRefused) {
 		// The server may be down because of another operation.
 		source, _ := c.FindBackup(o.Backup)

@@ -57,7 +57,7 @@ func (h *hostTools) archives(ctx context.Context, c state.Cluster, w *work) (all
 	bad = map[string]string{}
 	var errs []error
 	away := false
-	for _, t := range stores.reachable(c, r) {
+	for _, t := range append(stores.reachable(c, r), h.remoteCopies(c, r, w.task)...) {
 		m, err := backup.ReadManifest(ctx, t, place(c, r.Service), r.ID)
 		if err == nil {
 			err = checkManifest(r, m)

@@ -87,7 +87,7 @@ func storageRestoreHost(c state.Cluster, o TaskOrder) (service, host string, err
 		return "", "", unavailable("%s has no x-backup key with the engine of %s", into, o.Backup)
 	case host == "":
 		return "", "", &Refusal{Reason: RefusalUnavailable, Message: into + " has no storage on an available host", Hint: "if its host is lost, run supervisord data recover " + into}
-	case o.From == "" && !b.ReadableOn(host):
+	case o.From == "" && !CanRestoreOn(c, b, host):
 		return "", "", unavailable("%s is stored only on host %s, and %s runs on %s", b.ID, b.Host, into, host)
 	}
 	return b.Service, host, CanSwap(c, host, c.Spec.BackedUpStorage(into))

@@ -107,7 +107,7 @@ func ChooseRollbackWithData(c state.Cluster, revision uint64, backups []string, 
 		if refusal := cmp.Or(refuseOtherStore(c, target, b, home), refuseUnusable(b), refuseUnmigrated(c, target, b)); refusal != nil {
 			return Rollback{}, refusal
 		}
-		if home != "" && !b.ReadableOn(home) {
+		if home != "" && !CanRestoreOn(c, b, home) {
 			return Rollback{}, &Refusal{
 				Reason: RefusalUnavailable, Message: fmt.Sprintf("%s is stored only on host %s, and the data of %s is on %s", b.ID, b.Host, b.Service, home),
 				Hint: fmt.Sprintf("move the data back first: supervisord data move %s --to %s", b.Service, b.Host),

@@ -64,7 +64,8 @@ func canLoadAhead(c state.Cluster, target state.Spec, b state.BackupRecord) bool
 		return false
 	}
 	changes := func(name string) bool { return c.Spec.Services[name].Hash != target.Services[name].Hash }
-	if active.Engine == state.EngineCommand && (changes(b.Service) || !reflect.DeepEqual(active.Storage, earlier.Storage)) {
+	fillsNewStorage := active.Engine == state.EngineCommand || HasUnknownRoot(c.Spec.Services[b.Service])
+	if fillsNewStorage && (changes(b.Service) || !reflect.DeepEqual(active.Storage, earlier.Storage)) {
 		// The active image and commands may write files that the target cannot read.
 		return false
 	}

@@ -101,7 +101,8 @@ func TestRollbackWithDataNeedsTheRevisionsOwnBackup(t *testing.T) {
 		s.Older.Copies = nil
 		s.Older.Absent = map[string]string{"s3://backups": ""}
 	})
-	expect("it is on another host", "stored only on host c", local, func(s *scene) { s.Spec.Backup.S3Endpoint = "http://127.0.0.1:1" })
+	expect("it is on another host", "[db-1]", local, func(s *scene) { s.Spec.Backup.S3Endpoint = "http://127.0.0.1:1" })
+	expect("it is on a lost host", "host c", local, lost)
 	expect("the service has no home", "[db-1]", local, func(s *scene) { s.Home = state.Home{} })
 	expect("a release without changes came between", "[db-1]", unrecorded, later, third)
 	expect("a restore came between", "no backup was taken", unrecorded, later, retained(state.Release{Revision: 2, WithData: true}), third)

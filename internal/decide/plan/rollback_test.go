@@ -320,6 +320,13 @@ func TestRollbackWithDataNeedsReadableBackup(t *testing.T) {
 		w.Backups = w.Backups.Put(key, b)
 	}
 	w.Homes = w.Homes.Put("db", state.Home{Service: "db", Host: "a"})
+	if _, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err != nil {
+		t.Errorf("with a dump on a live host: %v", err)
+	}
+	for key, b := range w.Backups.All() {
+		b.Engine = state.EngineRestic
+		w.Backups = w.Backups.Put(key, b)
+	}
 	if _, err := plan.ChooseRollback(w.Cluster, 0, true, w.now); err == nil || !strings.Contains(err.Error(), "stored only on host b") {
 		t.Errorf("the rollback has the error %v", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/supervisord/supervisord/internal/state"
@@ -28,6 +27,8 @@ type TaskOrder struct {
 	Empty bool
 	// Join lets a move switch to the destination's copy of shared storage.
 	Join bool
+	// Repairs lets a restore replace the storage of a database that has no working server.
+	Repairs bool
 }
 
 // Refusal is the error for an order that no host can carry out.
@@ -181,7 +182,7 @@ func restoreHost(c state.Cluster, o TaskOrder) (service, host string, err error)
 		// It is unknown which hosts can read the backup, so try the database's
 		// host.
 		b.Service = o.Service
-		host, err = backupHost(c, o.Service)
+		host, err = destinationHost(c, o, o.Service)
 		b.Host = host
 	}
 	if err != nil {
@@ -208,11 +209,11 @@ func restoreHost(c state.Cluster, o TaskOrder) (service, host string, err error)
 			Hint: "use --to file:/PATH to write the snapshot, or --to service:NAME to restore into a service",
 		}
 	}
-	at, err := backupHost(c, into)
+	at, err := destinationHost(c, o, into)
 	if err != nil {
 		return "", "", err
 	}
-	if o.From == "" && at != host && at != b.Host && !slices.ContainsFunc(b.Copies, remote) {
+	if o.From == "" && !CanRestoreOn(c, b, at) {
 		return "", "", unavailable("%s is stored only on host %s, and %s runs on %s", b.ID, b.Host, into, at)
 	}
 	return b.Service, at, nil

@@ -216,7 +216,7 @@ func crashing(v View, name string) []Problem {
 	}
 	return []Problem{{
 		Key: CrashLoop, Severity: state.SeverityWarning, Subject: AboutService.Subject(name), Since: v.failingSince(name),
-		Summary: fmt.Sprintf("%s failed %d times in a row: %s", name, f.Count, f.Reason), Hint: failureHint(name, f),
+		Summary: fmt.Sprintf("%s failed %d times in a row: %s", name, f.Count, f.Reason), Hint: failureHint(name, f) + restoreHint(v, name, f),
 	}}
 }
 
@@ -255,7 +255,7 @@ func (v View) missing(name string) (why, hint string) {
 		}
 		why += ")"
 	}
-	return why, failureHint(name, f)
+	return why, failureHint(name, f) + restoreHint(v, name, f)
 }
 
 const restoreImageHint = "if the image is built from source, run supervisord up --build; otherwise check that its registry has it"
@@ -269,6 +269,16 @@ func failureHint(name string, f state.FailureStreak) string {
 		return "free up disk space on " + cmp.Or(f.Host, "the host") + ", for example with docker image prune"
 	}
 	return "supervisord logs " + name
+}
+
+// restoreHint returns the end of the hint for a database whose server keeps exiting, or "".
+func restoreHint(v View, name string, f state.FailureStreak) string {
+	c := v.Cluster.For(name)
+	hasOtherCause := f.LastFault() == state.FaultNoImage || f.LastFault() == state.FaultDiskFull || (c.Rollout.Active() && c.Rollout.Of(name))
+	if f.Count < 2 || hasOtherCause || !c.Spec.BackupOf(name).OfDatabase() || len(slices.Collect(c.BackupsOf(name))) == 0 {
+		return ""
+	}
+	return "; if its files are damaged, run supervisord backup restore " + name + " --at latest"
 }
 
 // superseded reports whether a service's last failure no longer explains why instances are missing. The

@@ -97,6 +97,8 @@ type Options struct {
 	SaveLog func(ctx context.Context, instance, container string) error
 	// SaveStoppedLog is like SaveLog, for an instance that has not failed.
 	SaveStoppedLog func(ctx context.Context, instance, container string) error
+	// ReadLog returns the end of what a container has logged since a time. It may be nil.
+	ReadLog func(ctx context.Context, container string, since time.Time) (string, error)
 	// Connected reports whether this host's copy of the state can be trusted to
 	// be current. If it is nil, the state is always trusted.
 	Connected func() bool

@@ -48,6 +48,7 @@ func (a *Agent) reportExit(ctx context.Context, c state.Cluster, op Op) error {
 			return ErrCutOff
 		}
 	}
+	op.Why += a.startError(ctx, c, op)
 	return a.commit(ctx, exitReport(c, op))
 }
 

@@ -71,6 +71,13 @@ func (s *SavedLogs) SaveStopped(ctx context.Context, instance, container string)
 	return s.save(ctx, seriesOf(instance, false), container)
 }
 
+// ReadEnd returns the end of what a container has logged since a time, and stores nothing.
+func (s *SavedLogs) ReadEnd(ctx context.Context, container string, since time.Time) (string, error) {
+	var end logEnd
+	err := s.Tail(ctx, container, exchange.LogQuery{Tail: maxSavedLines, Since: since}, &end, &end)
+	return string(end.text), err
+}
+
 // save stores the log of an instance's container, and removes the oldest logs beyond the limits.
 func (s *SavedLogs) save(ctx context.Context, series, container string) error {
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)

@@ -245,10 +245,15 @@ func (r backupRunner) open(c state.Cluster, t state.Task) (storedBackup, error) 
 		return r.model.readPoint(r.model.cluster.For(t.Service), p)
 	}
 	b, exists := r.model.backups.stored[t.Backup]
-	if !exists || !b.existsIn(c, t.Service) || !record.ReadableOn(r.name) {
+	if !exists || !b.existsIn(c, t.Service) || !r.canRead(c, t, record) {
 		return b, fmt.Errorf("backup %s cannot be read from host %s", t.Backup, r.name)
 	}
 	return b, nil
+}
+
+// canRead mirrors archives in package tasks. Only a restore fetches a backup from another host.
+func (r backupRunner) canRead(c state.Cluster, t state.Task, b state.BackupRecord) bool {
+	return b.ReadableOn(r.name) || (t.Kind == state.TaskRestore && plan.CanRestoreOn(c, b, r.name))
 }
 
 // readFor is read for a restore into the task's service as spec defines it.
@@ -301,9 +306,13 @@ func (r backupRunner) restore(ctx context.Context, c state.Cluster, t state.Task
 	unlock := r.model.lock()
 	note, again := r.note(t)
 	staged := note.staged
+	_, notServing := r.serving(c, t.Service)
 	unlock()
+	// This mirrors needsNewStorage in package tasks.
+	isBroken := notServing != nil && !t.ForRollback && plan.CannotServe(c, t.Service, r.cluster.Now())
+	repairs := staged != nil || (!again && isBroken && len(plan.ReplaceableStorage(c, t.Service)) > 0)
 	_, isPoint := state.ParsePoint(t.Backup)
-	if record, _ := c.FindBackup(t.Backup); isPoint || state.IsStorageEngine(record.Engine) {
+	if record, _ := c.FindBackup(t.Backup); isPoint || repairs || state.IsStorageEngine(record.Engine) {
 		if staged == nil {
 			if err := r.stage(ctx, c, t, note); err != nil {
 				return err
@@ -321,8 +330,10 @@ func (r backupRunner) stage(ctx context.Context, c state.Cluster, t state.Task, 
 		return err
 	}
 	staged := b.assign(c.Spec.BackedUpStorage(t.Service))
-	if b.ofDatabase {
+	if _, isPoint := state.ParsePoint(t.Backup); isPoint {
 		staged = b.places
+	} else if b.ofDatabase {
+		staged = []restoredPlace{{mountAt(c.Spec.DataOf(t.Service), postgresDirectory), fileTree{"": {writes: b.contents()}}}}
 	}
 	if len(staged) == 0 {
 		return errors.New("nothing to restore")

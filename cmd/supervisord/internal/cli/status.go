@@ -24,8 +24,19 @@ func PrintExposures(s console.Screen, exposures map[string]Exposure) {
 	if len(exposures) > 0 {
 		s.Printf("\n")
 	}
-	for _, service := range slices.Sorted(maps.Keys(exposures)) {
-		e := exposures[service]
+	for rest := slices.Sorted(maps.Keys(exposures)); len(rest) > 0; {
+		service, e := rest[0], exposures[rest[0]]
+		var sharers []string
+		rest = slices.DeleteFunc(rest[1:], func(other string) bool {
+			shares := len(e.Unprotected) > 0 && exposures[other].Kind == e.Kind && slices.Equal(exposures[other].Unprotected, e.Unprotected)
+			if shares {
+				sharers = append(sharers, other)
+			}
+			return shares
+		})
+		if len(sharers) > 0 {
+			service += " (like " + strings.Join(sharers, ", ") + ")"
+		}
 		s.Paragraph("note: "+wording.Exposure(service, e.Kind, e.Unprotected), console.Faint)
 	}
 }

@@ -98,8 +98,15 @@ func TestRestoreOfOlderSchema(t *testing.T) {
 	s := newMigratedShop(t)
 	advice := []string{"data of db lacks", "supervisord run-job migrate", "supervisord rollback 2"}
 	s.runs("backup list", nil, 0, "REVISION MIGRATIONS", " 2 migrate@2 ")
-	s.runs("backup restore -y "+s.backup, nil, 0, append(advice, "warning: requests may fail", "db is ready")...)
+	s.runs("backup restore -y "+s.backup, nil, 1, advice...)
 	s.runs("status", nil, 0, advice...)
+}
+
+func TestRestoreAtNamesTheNewestDump(t *testing.T) {
+	t.Parallel()
+	s := newMigratedShop(t)
+	s.runs("backup restore db --at 2001-01-01T00:00:00Z", nil, 1, "db has no intact backup for --at 2001")
+	s.runs("backup restore db --at latest", nil, 1, s.backup+" is a backup of db")
 }
 
 func TestRecoveryAwaitsItsJob(t *testing.T) {

@@ -12,12 +12,16 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-// warnOfMigrations prints what restored data lacks, unless missing is nil. That is no error: most changes
-// of a job leave the schema alone, and a script may run the job next.
-func (w *Task) warnOfMigrations(missing *state.MissingMigrations) {
-	if missing != nil {
+// checkMigrations returns an error if restored data is known to lack a migration. If it only may, that is a warning.
+func (w *Task) checkMigrations(missing *state.MissingMigrations) error {
+	switch {
+	case missing == nil:
+	case missing.Unknown:
 		fmt.Fprintf(w.Err, "\nwarning: requests may fail, because %s\n\n", describeMissing(*missing))
+	default:
+		return errors.New(describeMissing(*missing))
 	}
+	return nil
 }
 
 func describeMissing(missing state.MissingMigrations) string {
@@ -34,11 +38,7 @@ func (w *Task) AwaitMigrations(ctx context.Context, client *api.Client, ended []
 	var jobs []string
 	for _, end := range ended {
 		jobs = append(jobs, end.Result.Jobs...)
-		if missing := end.Result.Missing; missing != nil && !missing.Unknown {
-			err = errors.Join(err, errors.New(describeMissing(*missing)))
-		} else {
-			w.warnOfMigrations(missing)
-		}
+		err = errors.Join(err, w.checkMigrations(end.Result.Missing))
 	}
 	slices.Sort(jobs)
 	return errors.Join(err, w.awaitJobs(ctx, client, slices.Compact(jobs)))

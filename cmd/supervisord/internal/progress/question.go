@@ -23,6 +23,7 @@ func RestoreQuestion(b api.Backup, to string) string {
 	if b.Engine == "redis" {
 		replaces = ".\nThe restore replaces all keys of %s. Data written since the backup will be lost.\nRedis rejects writes with a READONLY error while it loads the restored data"
 	}
+	replaces += ".\nIf its server cannot load the backup, all of its files are replaced, and the current ones are kept aside"
 	if state.IsStorageEngine(b.Engine) {
 		replaces = ".\nThe restore replaces the volumes of %s, and briefly stops every service that mounts them.\nData written since the backup is kept aside and will no longer be in use"
 	}

@@ -44,8 +44,10 @@ func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAns
 	if err != nil || w.Detach || begun.Ended {
 		return err
 	}
-	// The warning comes first, because a service may be unable to become ready without the migration.
-	w.warnOfMigrations(end.Result.Missing)
+	// This comes first, because a service may be unable to become ready without the migration.
+	if err := w.checkMigrations(end.Result.Missing); err != nil {
+		return err
+	}
 	if err := w.AwaitRestored(ctx, client, end.Restored); err != nil || len(end.Restored) == 0 {
 		return err
 	}
@@ -134,7 +136,7 @@ func (w *Task) end(ctx context.Context, client *api.Client, id string) (api.Task
 		case a.Ended:
 			return a, nil
 		case a.Progress != nil:
-			if p := *a.Progress; p.Phase != last.Phase || p.Seconds-last.Seconds >= 1 {
+			if p := *a.Progress; p.Phase != last.Phase || p.Seconds-last.Seconds >= progressGap(last.Seconds) {
 				if p.AwaySeconds > 0 && last.AwaySeconds == 0 {
 					fmt.Fprintf(w.Err, "%s stops for about %.0f s; new connections wait for it\n", p.Service, p.AwaySeconds)
 				}
@@ -149,6 +151,9 @@ func (w *Task) end(ctx context.Context, client *api.Client, id string) (api.Task
 		}
 	}
 }
+
+// progressGap returns the seconds until the next line about the same phase, so that a long task prints few.
+func progressGap(elapsed float64) float64 { return min(max(1, elapsed/2), 60) }
 
 // progressLine formats a task's progress, with the rate since the previous
 // line.

@@ -80,14 +80,14 @@ that uses the same image and has no network, then compares the tables and rows
 with what was dumped. All other copies of the backup are checked against their
 checksums.
 
-With --at, name a service instead of a backup. The test checks the service's
-continuous backup for gaps, and replays it up to that time.`,
+With --at, name a service instead of a backup. The test uses its newest backup up
+to that time. A continuous backup is checked for gaps, and replayed up to that time.`,
 		Example: `  supervisord backup verify db-20261126-030000-123
   supervisord backup verify db --at latest`,
 		Args:              cli.Want("ID"),
 		ValidArgsFunction: cli.Names(e, ids),
 	}
-	c.Flags().StringVar(&at, "at", "", "test a continuous backup up to "+atUsage)
+	c.Flags().StringVar(&at, "at", "", "test a service's backup as of "+atUsage)
 	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
 		if c.Flags().Changed("at") {
 			return verifyPoint(ctx, e, client, e.Qualify(id), at)

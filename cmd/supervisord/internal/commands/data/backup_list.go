@@ -119,7 +119,7 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 		case b.Restorable:
 			verified = console.Cell{Text: fmt.Sprintf("yes, in %.1fs", b.RestoreTestSeconds), As: console.Good}
 		}
-		copies := console.Cell{Text: strings.Join(b.Copies, ", ")}
+		copies := console.Cell{Text: strings.Join(copiesOf(b), ", ")}
 		if b.Partial {
 			missing := append(console.SortedKeys(b.Missing), console.SortedKeys(b.Absent)...)
 			copies.Text = strings.TrimPrefix(copies.Text+"; missing in "+strings.Join(missing, ", "), "; ")
@@ -141,6 +141,17 @@ func backupRows(all []api.Backup, now time.Time) [][]console.Cell {
 		})
 	}
 	return rows
+}
+
+// copiesOf returns the targets that have a backup, each directory with its host.
+func copiesOf(b api.Backup) (all []string) {
+	for _, target := range b.Copies {
+		if strings.HasPrefix(target, "/") {
+			target = b.Host + ":" + target
+		}
+		all = append(all, target)
+	}
+	return all
 }
 
 func dataCells(d *state.BackupData) (revision, migrations console.Cell) {

@@ -17,7 +17,8 @@ import (
 const restoreHelp = `Load a backup into new databases alongside the live ones, check that they are
 complete, and then swap them. PostgreSQL, MySQL and MariaDB keep the previous
 databases under other names. Redis does not keep its previous data, and rejects
-writes with a READONLY error while it loads the restored data.
+writes with a READONLY error while it loads the restored data. If the server
+cannot start, a new one loads the backup, and the previous files are kept.
 
 Backups of the files, restic and command engines are restored into new storage.
 The services that mount the old storage then stop briefly while the two are
@@ -30,11 +31,11 @@ The command fails unless the services become ready again.
 --to file:/PATH      write the decrypted dump to a file on the backup's host
 
 After a restore into a preview, its migrations and other jobs run again, and the
-command fails unless they complete. In any other project, the command warns if
+command fails unless they complete. In any other project, the command fails if
 the restored data lacks a migration, and names the run-job or rollback to run.
 
-With --at, name a PostgreSQL service that has x-backup.continuous instead of a
-backup. Its server is restored to that time, and its previous data is kept.
+With --at, name a service instead of a backup. Its newest backup up to that time
+is restored. With x-backup.continuous, its server is restored to that very time.
 
 Repeating the command follows the first restore, or reports that it is done if
 it has finished within the last 30 minutes and since the last deploy. --again
@@ -53,6 +54,7 @@ func restore(e cli.Env) *cobra.Command {
 		Long:  restoreHelp,
 		Example: `  supervisord backup restore db-20261126-030000-123
   supervisord backup restore db-20261126-030000-123 --to database:look --only shop
+  supervisord backup restore db --at latest
   supervisord backup restore db --at 2026-11-26T14:03:59Z
   supervisord backup restore s3://bucket/prefix/CLUSTER/db/ID --service db --trust`,
 		Args:              cli.Want("ID"),
@@ -70,7 +72,15 @@ func restore(e cli.Env) *cobra.Command {
 			if !strings.Contains(name, "/") {
 				name = e.Qualify(name)
 			}
-			find = func() (string, string, error) { return pointToRestore(name, at, &use) }
+			id, err := backupAt(ctx, client, name, at)
+			if err != nil {
+				return api.TaskAnswer{}, err
+			}
+			if id != "" {
+				name = id
+			} else {
+				find = func() (string, string, error) { return pointToRestore(name, at, &use) }
+			}
 		}
 		id, question, err := find()
 		if err != nil {
@@ -86,7 +96,7 @@ func restore(e cli.Env) *cobra.Command {
 		return w.Begin(ctx, func() (api.TaskAnswer, error) { return client.WithoutWaiting().RestoreBackup(ctx, id, use) })
 	})
 	c.Flags().StringVar(&use.To, "to", "", "database:NAME, volume:NAME, service:NAME or file:/PATH (default: replace the live data)")
-	c.Flags().StringVar(&at, "at", "", "restore a continuous backup to "+atUsage)
+	c.Flags().StringVar(&at, "at", "", "restore a service to "+atUsage)
 	c.Flags().StringVar(&use.Only, "only", "", "restore only this database, or this volume of a backup of files")
 	c.Flags().BoolVar(&use.Again, "again", false, "restore even if the same restore has just finished")
 	c.Flags().BoolVar(&use.Trust, "trust", false, "restore a backup that the cluster has no record of")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,7 @@ func printVolumes(s console.Screen, all api.Volumes) {
 		return
 	}
 	rows := [][]console.Cell{console.Cells("VOLUME", "SERVICE", "HOST", "MOUNTED AT", "SIZE", "NEWEST BACKUP", "STATUS")}
-	for _, v := range all.Volumes {
+	for _, v := range joinSharers(all.Volumes) {
 		size := "-"
 		backup := "-"
 		if v.Size != nil {
@@ -51,6 +52,21 @@ func printVolumes(s console.Screen, all api.Volumes) {
 		rows = append(rows, append(console.Cells(v.ShortName(), v.Service, v.Host, cmp.Or(v.Target, "-"), size, backup), volumeStatus(v)))
 	}
 	s.Table(rows)
+}
+
+// joinSharers returns one entry for the services that use a volume in the same way.
+func joinSharers(all []api.Volume) (joined []api.Volume) {
+	for _, v := range all {
+		at := slices.IndexFunc(joined, func(o api.Volume) bool {
+			return o.ShortName() == v.ShortName() && o.Host == v.Host && o.Target == v.Target && o.Backup == v.Backup && volumeStatus(o) == volumeStatus(v)
+		})
+		if at < 0 {
+			joined = append(joined, v)
+		} else {
+			joined[at].Service += ", " + v.Service
+		}
+	}
+	return joined
 }
 
 func volumeStatus(v api.Volume) console.Cell {
