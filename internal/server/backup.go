@@ -142,6 +142,9 @@ func (s *server) backups(r *http.Request) (any, error) {
 			body.Backups = append(body.Backups, v.backupOf(b))
 		}
 	}
+	if only == "" {
+		body.Sets = v.backupSets()
+	}
 	if only != "" && len(body.Services) == 0 {
 		return nil, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found or has no backups", only)}
 	}
@@ -173,7 +176,7 @@ func (s *server) backupNow(r *http.Request) (any, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	return s.order(r, api.TaskOrder{Kind: state.TaskBackup, Service: body.Service, By: body.By})
+	return s.order(r, api.TaskOrder{Kind: state.TaskBackup, Service: body.Service, Project: callerOf(r).project, By: body.By})
 }
 
 func (s *server) useBackup(kind state.TaskKind) func(*http.Request) (any, error) {

@@ -230,7 +230,7 @@ func (p selection) qualifyOrder(c state.Cluster, o api.TaskOrder) (api.TaskOrder
 		return o, nil
 	}
 	o.Service = p.qualify(o.Service)
-	if _, isPoint := state.ParsePoint(o.Backup); isPoint {
+	if _, isPoint := state.ParsePoint(o.Backup); isPoint || state.IsSet(o.Backup) {
 		o.Backup = p.qualify(o.Backup)
 	}
 	record, _ := c.FindBackup(o.Backup)

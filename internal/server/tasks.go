@@ -28,6 +28,9 @@ func (s *server) order(r *http.Request, o api.TaskOrder) (any, error) {
 	if err != nil {
 		return nil, notCommitted(err)
 	}
+	if state.IsSet(t.ID) {
+		return s.begunSet(r, t, before), nil
+	}
 	if done, isDone := before.TaskResultOf(t.ID); isDone {
 		return api.TaskAnswer{Task: t, Ended: true, Result: &done, Repeated: true}, nil
 	}
@@ -38,7 +41,13 @@ func (s *server) order(r *http.Request, o api.TaskOrder) (any, error) {
 // taskAnswer returns the status of a task, or false if the task is unknown or
 // no longer recorded.
 func (s *server) taskAnswer(request *http.Request, id string) (api.TaskAnswer, bool) {
-	v := s.view(request)
+	if state.IsSet(id) {
+		return s.setAnswer(request, id)
+	}
+	return s.answerIn(request, s.view(request), id)
+}
+
+func (s *server) answerIn(request *http.Request, v view, id string) (api.TaskAnswer, bool) {
 	if r, ok := v.TaskResultOf(id); ok {
 		r.Error = v.about(r.Service, r.Error)
 		a := api.TaskAnswer{Ended: true, Task: r.Task, Result: &r, Restored: plan.RestoredBy(v.For(r.Service), r)}

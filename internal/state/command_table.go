@@ -161,6 +161,8 @@ var definitions = []definition{
 	define[VacateService]("vacate_service", stateformat.Operations),
 	define[ReportLoaded]("report_loaded", stateformat.Avoidance),
 	define[CommitSwap]("commit_swap", stateformat.Avoidance),
+	define[BeginSet]("begin_set", stateformat.Sets),
+	define[StopWriters]("stop_writers", stateformat.Sets),
 	define[CancelTask]("cancel_task", stateformat.Throughput),
 	define[PrepareRollback]("prepare_rollback", stateformat.Avoidance),
 	define[CancelRollback]("cancel_rollback", stateformat.Avoidance),

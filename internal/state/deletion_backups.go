@@ -65,7 +65,12 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 	}
 	needed := c.rollbackBackups(service)
 	outliving := c.outlivingBackups(service)
-	for _, e := range c.expire(service, now, dropped) {
+	expired := c.expire(service, now, dropped)
+	if len(expired) > 0 {
+		isInSet := c.inNewestSet(service)
+		expired = slices.DeleteFunc(expired, func(e Expiry) bool { return isInSet(e.ID) })
+	}
+	for _, e := range expired {
 		b, _ := c.Backups.Get(BackupKey(service, e.ID))
 		e.At = b.Began
 		e.Size = b.Size

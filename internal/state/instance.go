@@ -74,7 +74,7 @@ func (ch *change) place(s Service, cmd Place) (Instance, error) {
 	switch {
 	case err != nil:
 		return Instance{}, err
-	case vacated && t.Swapping():
+	case vacated && t.Kind == TaskRestore:
 		return Instance{}, refuse("the data of %s is being restored", cmd.Service)
 	case vacated:
 		return Instance{}, refuse("the data of %s is being moved to %s", cmd.Service, t.Host)

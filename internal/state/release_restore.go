@@ -103,6 +103,7 @@ func (ch *change) endReleaseRestore(t Task, failure string) {
 	}
 	if ro.Restores = slices.Delete(slices.Clone(ro.Restores), at, at+1); len(ro.Restores) == 0 {
 		ro.Restores = nil
+		ch.resumeWriters()
 	}
 	// The release is healthy only if the services work with the restored data.
 	for name, s := range ch.Spec.Services {

@@ -19,16 +19,20 @@ type RestoreSteps struct {
 	Loaded time.Time `json:"loaded,omitzero"`
 	// Committed means that the task's host may swap.
 	Committed bool `json:"committed,omitempty"`
+	// Set lists the stores that are swapped together, if this is one of them. WritersStopped is when
+	// the services that may use them were told to stop. Both require stateformat.Sets.
+	Set            []string  `json:"set,omitempty"`
+	WritersStopped time.Time `json:"writers_stopped,omitzero"`
 }
 
 // ReportLoaded records that the copy of a restore is ready. It also commits the swap, unless the
-// restore is for a rollback.
+// restore is for a rollback or part of a set.
 type ReportLoaded struct {
 	Task    string `json:"task"`
 	Service string `json:"service"`
 }
 
-// CommitSwap lets a rollback's restore replace the live data.
+// CommitSwap lets a rollback's restore, or all restores of a set, replace the live data.
 type CommitSwap struct {
 	Task    string `json:"task"`
 	Service string `json:"service"`
@@ -48,7 +52,7 @@ func (cmd ReportLoaded) apply(ch *change) error {
 		return err
 	}
 	t.Loaded = ch.now
-	if !t.ForRollback {
+	if !t.ForRollback && len(t.Set) == 0 {
 		return ch.commitSwap(t)
 	}
 	ch.Tasks = ch.Tasks.Put(t.Service, t)
@@ -62,8 +66,10 @@ func (cmd CommitSwap) apply(ch *change) error {
 		return err
 	case t.Loaded.IsZero():
 		return refuse("task %s has not loaded its copy", t.ID)
-	case !ch.Rollout.Active() || !ch.Rollout.restoring(t.Backup):
+	case (t.ForRollback || len(t.Set) == 0) && (!ch.Rollout.Active() || !ch.Rollout.restoring(t.Backup)):
 		return refuse("no rollback is waiting for task %s", t.ID)
+	case len(t.Set) > 0 && !t.Committed:
+		return ch.commitSet(t)
 	}
 	return ch.commitSwap(t)
 }

@@ -29,7 +29,7 @@ func (cmd VacateStorage) apply(ch *change) error {
 	t.Storage = cmd.Storage
 	for other := range ch.Tasks.Values() {
 		changesData := other.Kind.Relocates() || other.Swapping()
-		if other.ID != t.ID && ch.StoppedBy(t, other.Service) && changesData {
+		if other.ID != t.ID && ch.mountsSwapped(t, other.Service) && !slices.Contains(t.Set, other.Service) && changesData {
 			return refuse("a %s of %s is in progress (%s)", other.Kind, other.Service, other.ID)
 		}
 	}
@@ -41,8 +41,12 @@ func (cmd VacateStorage) apply(ch *change) error {
 // stay in the state until its host reports that the storage is entirely old or entirely new.
 func (t Task) Swapping() bool { return len(t.Storage) > 0 }
 
-// StoppedBy reports whether a service must not run while task t replaces its storage.
+// StoppedBy reports whether a service must not run while task t replaces its storage, or a set that it may use.
 func (c Cluster) StoppedBy(t Task, service string) bool {
+	return c.mountsSwapped(t, service) || (t.StopsWriters() && c.For(t.Service).IsWriter(service, t.Set))
+}
+
+func (c Cluster) mountsSwapped(t Task, service string) bool {
 	if !t.Swapping() {
 		return false
 	}
@@ -101,6 +105,8 @@ func (ch *change) endSwap(t Task) {
 	for name := range ch.Spec.Services {
 		if ch.StoppedBy(t, name) {
 			ch.Failures = ch.Failures.Delete(name)
+		}
+		if ch.mountsSwapped(t, name) {
 			ch.forgetDirectories(name)
 		}
 	}

@@ -58,12 +58,14 @@ func (c Cluster) IdlesUntilSwap(i Instance) bool {
 	return slices.ContainsFunc(slices.Collect(c.Replicas(i.Service)), c.ServesUntilSwap)
 }
 
-// TimeBeforeSwap returns how long an instance that is leaving may hold up a rollback's swap, which discards its
+// TimeBeforeSwap returns how long an instance that is leaving may hold up the swap of a rollback or a set, which discards its
 // writes. It returns false if no swap waits for the instance.
 func (c Cluster) TimeBeforeSwap(i Instance) (time.Duration, bool) {
 	c = c.For(i.Service)
 	s := c.Spec.Services[i.Service]
-	if !c.AwaitsSwap() || i.Revision == s.Hash || i.Role == RoleJob {
+	t, isVacated := c.swapOf(i.Service)
+	isAwaited := (c.AwaitsSwap() && i.Revision != s.Hash) || (isVacated && t.StopsWriters())
+	if !isAwaited || i.Role == RoleJob {
 		return 0, false
 	}
 	if owner := s.SidecarOf(); c.Spec.AnswersRequests(i.Service) || (owner != "" && c.Spec.AnswersRequests(owner)) {

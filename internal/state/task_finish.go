@@ -12,6 +12,14 @@ func (cmd FinishTask) apply(ch *change) error {
 	if !ok || t.ID != cmd.ID {
 		return refuse("task %s was canceled", cmd.ID)
 	}
+	cmd.finish(ch, t)
+	if cmd.Error != "" {
+		ch.failSet(t)
+	}
+	return nil
+}
+
+func (cmd FinishTask) finish(ch *change, t Task) {
 	ch.Tasks = ch.Tasks.Delete(t.Service)
 	if cmd.Fallback != "" {
 		t.Backup = cmd.Fallback
@@ -34,7 +42,7 @@ func (cmd FinishTask) apply(ch *change) error {
 		ch.TaskResults = ch.TaskResults.Delete(oldest)
 	}
 	if t.Kind.Relocates() {
-		return nil
+		return
 	}
 	line, _ := ch.BackupLines.Get(t.Service)
 	line.Service = t.Service
@@ -56,7 +64,6 @@ func (cmd FinishTask) apply(ch *change) error {
 		line = cmd.prune(ch, t, line)
 	}
 	ch.BackupLines = ch.BackupLines.Put(line.Service, line)
-	return nil
 }
 
 func (cmd FinishTask) backup(ch *change, t Task, line BackupLine) BackupLine {

@@ -18,6 +18,8 @@ type Backups struct {
 	Services []BackupStatus `json:"services"`
 	// Backups lists all recorded backups, newest first.
 	Backups []Backup `json:"backups"`
+	// Sets lists the backups of whole projects, newest first. It is omitted for a project with one store.
+	Sets []state.BackupSet `json:"sets,omitempty"`
 	// Expired maps a service to the backups and base backups that Revision, the
 	// active one, does not retain.
 	Expired  map[string][]state.Expiry `json:"expired,omitempty"`
@@ -82,7 +84,8 @@ type BackupAcknowledgment struct {
 
 // BackupNow is the body of POST /v1/backups.
 type BackupNow struct {
-	Service string `json:"service"`
+	// Service is empty for a set, which has all stores of the project.
+	Service string `json:"service,omitempty"`
 	By      string `json:"by,omitempty"`
 }
 

@@ -63,6 +63,13 @@ type TaskOrder struct {
 	// Again restores a backup even if it has just been restored. AfterMigration accepts a backup or a restore
 	// during a migration, and lets the task wait.
 	Again, AfterMigration bool
+	// Project has the stores of a backup without a Service.
+	Project string
+}
+
+// IsForSet reports whether an order applies to all stores of a project.
+func (o TaskOrder) IsForSet() bool {
+	return (o.Kind == state.TaskBackup && o.Service == "") || (!o.Kind.Relocates() && state.IsSet(o.Backup))
 }
 
 // DataOrder requests a service's data for a task that moves it to the

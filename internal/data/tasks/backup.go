@@ -25,6 +25,9 @@ func (r *Runner) backup(ctx context.Context, c state.Cluster, w *work, cmd *stat
 	if why := w.task.Overtaken(c); why != "" {
 		return errors.New(why)
 	}
+	if err := AwaitDatabases(ctx, r.Cluster, w.task); err != nil {
+		return err
+	}
 	if err := r.awaitWake(ctx, w, w.task.Service); err != nil {
 		return err
 	}

@@ -39,6 +39,9 @@ type Orders struct {
 // an *exchange.Error gives the reason. If the requested restore is already running or has just
 // finished, it returns that task.
 func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task, error) {
+	if o.IsForSet() {
+		return b.beginSet(ctx, o)
+	}
 	c, _ := b.Runner.Cluster.Current()
 	if t, repeated := b.repeatedRestore(c, o); repeated {
 		return t, nil
@@ -46,6 +49,29 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if options, ok := pitr.Unrecorded(c, o.Backup); ok && o.Kind == state.TaskRestore && o.RestoreOptions == (state.RestoreOptions{}) {
 		o.RestoreOptions = options
 	}
+	cmd, err := b.commandFor(c, o)
+	if err != nil {
+		return state.Task{}, err
+	}
+	before := c.Index
+	// An operator never waits for a scheduled restore test.
+	cmds := []state.Command{state.PostponeRestoreTest{Service: cmd.Service}, cmd}
+	if err = b.Runner.Cluster.Propose(ctx, cmds...); errors.Is(err, state.ErrRefused) {
+		// Another operation may have started since the check.
+		c, _ = b.Runner.Cluster.Current()
+		if t, repeated := b.repeatedRestore(c, o); repeated {
+			return t, nil
+		}
+		err = cmp.Or(b.checkTurn(c, o, cmd.Service, cmd.Host), err)
+	}
+	if err != nil {
+		return state.Task{}, err
+	}
+	return b.awaitBegun(ctx, cmd, before)
+}
+
+// commandFor returns the command that starts an order's task, or the reason why it cannot start now.
+func (b Orders) commandFor(c state.Cluster, o exchange.TaskOrder) (cmd state.BeginTask, err error) {
 	service, host, err := plan.TaskHost(c, plan.TaskOrder{
 		Kind: o.Kind, Service: o.Service, Backup: o.Backup, To: o.To, From: o.From, Empty: o.Empty, Join: o.Join,
 		Repairs: o.Only == "" && loadsCopy(state.Task{Kind: o.Kind, Backup: o.Backup, To: o.To}),
@@ -56,15 +82,15 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 		err = cmp.Or(b.checkTurn(c, o, cmp.Or(source.Service, o.Service), ""), err)
 	}
 	if err != nil {
-		return state.Task{}, err
+		return cmd, err
 	}
 	if o.Kind == state.TaskRestoreTest {
 		host = b.Runner.roomyTestHost(c, o.Backup, host)
 	}
 	if active := c.For(service).Spec.Revision; o.Before != 0 && o.Before <= active {
-		return state.Task{}, conflict("revision %d is already active", active)
+		return cmd, conflict("revision %d is already active", active)
 	}
-	cmd := state.BeginTask{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, RestoreOptions: o.RestoreOptions, By: o.By, Before: o.Before}
+	cmd = state.BeginTask{Kind: o.Kind, Service: service, Host: host, Backup: o.Backup, To: o.To, RestoreOptions: o.RestoreOptions, By: o.By, Before: o.Before}
 	cmd.Once = o.Kind == state.TaskRestore && !o.Again
 	if o.Kind.Relocates() {
 		// The destination is already the task's host.
@@ -73,25 +99,8 @@ func (b Orders) BeginTask(ctx context.Context, o exchange.TaskOrder) (state.Task
 	if o.Kind == state.TaskRecover && o.Backup == "" && !o.Empty {
 		cmd.Backup, cmd.Backups = newestFirst(c, service, host)
 	}
-	if err := b.checkTurn(c, o, service, host); err != nil {
-		return state.Task{}, err
-	}
 	cmd.AfterMigration = b.orderedTask(c, o, service, host).AfterMigration
-	before := c.Index
-	// An operator never waits for a scheduled restore test.
-	cmds := []state.Command{state.PostponeRestoreTest{Service: service}, cmd}
-	if err = b.Runner.Cluster.Propose(ctx, cmds...); errors.Is(err, state.ErrRefused) {
-		// Another operation may have started since the check.
-		c, _ = b.Runner.Cluster.Current()
-		if t, repeated := b.repeatedRestore(c, o); repeated {
-			return t, nil
-		}
-		err = cmp.Or(b.checkTurn(c, o, service, host), err)
-	}
-	if err != nil {
-		return state.Task{}, err
-	}
-	return b.awaitBegun(ctx, cmd, before)
+	return cmd, b.checkTurn(c, o, service, host)
 }
 
 // repeatedRestore returns the task that an order to restore repeats.
@@ -180,22 +189,15 @@ const seenWithin = 5 * time.Second
 // begun returns the task that cmd started after Raft log index before. The task
 // may already have finished.
 func begun(c state.Cluster, cmd state.BeginTask, before uint64) (state.Task, bool) {
-	if t, ok := c.Tasks.Get(cmd.Service); ok && t.Kind == cmd.Kind && begunAfter(t, before) {
+	if t, ok := c.Tasks.Get(cmd.Service); ok && t.Kind == cmd.Kind && t.Index() > before {
 		return t, true
 	}
 	for r := range c.TaskResults.Values() {
-		if r.Service == cmd.Service && r.Kind == cmd.Kind && begunAfter(r.Task, before) {
+		if r.Service == cmd.Service && r.Kind == cmd.Kind && r.Index() > before {
 			return r.Task, true
 		}
 	}
 	return state.Task{}, false
-}
-
-// begunAfter reports whether a task started after the given Raft log index.
-func begunAfter(t state.Task, index uint64) bool {
-	var n uint64
-	_, err := fmt.Sscanf(serial(t), "%d", &n)
-	return err == nil && n > index
 }
 
 func conflict(format string, args ...any) error {

@@ -78,7 +78,7 @@ func (r *Runner) discardEnded(ctx context.Context, c state.Cluster) (pending, fa
 		id := strings.TrimSuffix(filepath.Base(name), swapSuffix)
 		// A task that started after c was read has a later serial number than c.Index.
 		t, _ := c.Tasks.Get(strings.TrimSuffix(id, path.Ext(id)))
-		if t.ID == id || r.started(id) || begunAfter(state.Task{ID: id}, c.Index) {
+		if t.ID == id || r.started(id) || (state.Task{ID: id}).Index() > c.Index {
 			pending = true
 			continue
 		}

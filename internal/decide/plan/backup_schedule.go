@@ -221,6 +221,9 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 		s.pend(s.name, "a backup is due and is "+waiting)
 		return false
 	}
+	if isDue && line.Owed == 0 && s.awaitsOtherStores(at) {
+		return false
+	}
 	cmd := state.BeginTask{Kind: state.TaskBackup, Service: s.name, Host: host, By: "schedule", Before: line.Owed}
 	why := cmp.Or(line.Wanted, "another attempt")
 	if line.Owed != 0 {
@@ -232,6 +235,23 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 		why = "due"
 	}
 	return s.do(cmd, why)
+}
+
+// setPatience is how long a due backup waits for the other stores that are due, in order to form a set with them.
+const setPatience = 5 * time.Minute
+
+// awaitsOtherStores reports whether another store is due at the same time, and is busy.
+func (s backupSchedule) awaitsOtherStores(due time.Time) bool {
+	isBusy := func(name string) bool {
+		line, _ := s.Cluster.BackupLines.Get(name)
+		if name == s.name || !line.Next.Equal(due) {
+			return false
+		}
+		_, hasTask := s.Cluster.Tasks.Get(name)
+		host := ServingHost(s.Cluster, name)
+		return hasTask || (host != "" && s.backupAwaitsTurn(name, host) != "")
+	}
+	return slices.ContainsFunc(s.Cluster.Spec.Stores(), isBusy) && !s.elapsed(due, setPatience)
 }
 
 // backupAwaits describes what a backup is waiting for.

@@ -32,7 +32,11 @@ func ChooseCancellation(c state.Cluster, service, by string) (Cancellation, erro
 		if t.Kind == state.TaskMove {
 			changed = t.Services()
 		}
-		if !t.ChangesLiveData() || !c.Owns(changed[0]) {
+		if len(t.Set) > 0 {
+			// Any part cancels its whole set.
+			changed = t.Set
+		}
+		if !t.ChangesLiveData() || !c.Owns(changed[0]) || (len(t.Set) > 0 && c.PartsOf(t)[0].ID != t.ID) {
 			continue
 		}
 		if running = append(running, changed[0]); service == "" || slices.Contains(changed, service) {

@@ -176,7 +176,7 @@ func (r *round) jobNotYet(s state.Service) string {
 		return func(s state.Service) string { return check(r.Cluster, s) }
 	}
 	checks := []func(state.Service) string{
-		r.backoff, onState(swapped), onState(adoptionUndecided), onState(jobOfCompose), r.jobBeforeReplaced, onState(awaitsStart),
+		r.backoff, onState(swapped), onState(awaitsSet), onState(adoptionUndecided), onState(jobOfCompose), r.jobBeforeReplaced, onState(awaitsStart),
 		r.awaitsAdoptedDependencies, r.jobAwaitsTurn, r.awaitsWake, r.awaitsRecoveredData, onState(awaitsOwedBackup),
 	}
 	for _, check := range checks {

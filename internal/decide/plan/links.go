@@ -91,7 +91,7 @@ func isRestarting(c state.Cluster, s state.Service, at places) bool {
 		return false
 	}
 	if t, vacant := state.Vacated(c, s.Name); vacant {
-		return t.Kind == state.TaskMove || t.Swapping()
+		return t.Kind != state.TaskRecover
 	}
 	scale, _ := c.Scales.Get(s.Name)
 	_, failed := c.Failures.Get(s.Name)

@@ -90,9 +90,11 @@ func judgingPasses() []Pass {
 	return []Pass{
 		{
 			Name: "rollback loads", Writes: []Fact{FactPending},
-			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.CancelRollback{}, state.RollBack{}, state.PauseRollout{}},
-			run:      onDraft(prepareRollback),
-			holds:    (*round).rollsBackSideProject,
+			Commands: []state.Command{
+				state.BeginTask{}, state.BeginSet{}, state.PostponeRestoreTest{}, state.CancelRollback{}, state.RollBack{}, state.PauseRollout{},
+			},
+			run:   onDraft(prepareRollback),
+			holds: (*round).rollsBackSideProject,
 		}, {
 			Name: "rollout", Reads: []Fact{FactTraffic, FactHosts}, Writes: []Fact{FactDoubts},
 			Commands: []state.Command{state.PauseRollout{}, state.RollBack{}, state.Fail{}},
@@ -119,6 +121,10 @@ func judgingPasses() []Pass {
 			Name: "release restores", Reads: []Fact{FactRoom}, Writes: []Fact{FactPending},
 			Commands: []state.Command{state.BeginTask{}, state.PostponeRestoreTest{}, state.Drain{}, state.CommitSwap{}},
 			run:      (*round).restoreForRollback,
+		}, {
+			Name: "set restores", Writes: []Fact{FactPending},
+			Commands: []state.Command{state.StopWriters{}, state.Drain{}, state.CommitSwap{}, state.FinishTask{}},
+			run:      onDraft(restoreSets),
 		}, {
 			Name: "stages", Reads: []Fact{FactTraffic, FactRoom, FactDoubts}, Writes: []Fact{FactStages},
 			Commands: []state.Command{state.AdvanceStage{}},

@@ -37,7 +37,7 @@ func RestoredBy(c state.Cluster, r state.TaskResult) (services []string) {
 		into = r.Service
 	}
 	for _, name := range sortedNames(c.For(into).Spec.Services) {
-		if name == into || c.StoppedBy(r.Task, name) {
+		if name == into || (c.StoppedBy(r.Task, name) && !c.Asleep(name)) {
 			services = append(services, name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // A dump is usually loaded by the live server. If that server cannot, a temporary one loads the dump into
@@ -58,5 +59,5 @@ func destinationHost(c state.Cluster, o TaskOrder, service string) (string, erro
 func CanRestoreOn(c state.Cluster, b state.BackupRecord, host string) bool {
 	_, isLive := c.LiveHost(b.Host)
 	_, isPoint := state.ParsePoint(b.ID)
-	return b.ReadableOn(host) || (isLive && b.ReadableOn(b.Host) && !isPoint && b.Engine != state.EngineRestic)
+	return b.ReadableOn(host) || (isLive && c.Supports(stateformat.Sets) && b.ReadableOn(b.Host) && !isPoint && b.Engine != state.EngineRestic)
 }

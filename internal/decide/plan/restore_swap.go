@@ -118,7 +118,9 @@ func Occupants(c state.Cluster, host string, storage []state.Mount) (all []state
 
 // whySwapped returns the reason why a restore keeps a service stopped, or "" if none does.
 func whySwapped(c state.Cluster, service string) string {
-	if t, vacated := state.Vacated(c, service); vacated && t.Swapping() {
+	if t, vacated := state.Vacated(c, service); vacated && len(t.Set) > 0 {
+		return "the project's data is being restored"
+	} else if vacated && t.Swapping() {
 		return "its data is being restored from " + t.Backup
 	}
 	return ""

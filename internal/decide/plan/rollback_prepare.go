@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // A rollback with data first loads its copies while the active revision keeps running, so that a full
@@ -89,10 +90,18 @@ func prepareRollback(d *draft) {
 		return
 	}
 	var waits []loadWait
+	var due []state.BeginTask
 	for _, load := range p.Loads {
-		if wait := loadCopy(d, p, load); wait.why != "" {
+		wait, begin := nextLoadStep(d, p, load)
+		if wait.why != "" {
 			d.pend(load.Service, fmt.Sprintf("the rollback to revision %d is waiting: %s", p.Command.To, wait.why))
 			waits = append(waits, wait)
+		}
+		due = append(due, begin...)
+	}
+	for _, cmd := range loadCommands(d.Cluster, p, due) {
+		if err := d.try(cmd, "a rollback"); err != nil {
+			waits = slices.Insert(waits, 0, loadWait{err.Error(), workDeadline})
 		}
 	}
 	if len(waits) > 0 {
@@ -126,29 +135,47 @@ func cancelOverdueRollback(d *draft, p state.PreparedRollback, waits []loadWait)
 	}
 }
 
-// loadCopy starts a load unless it has started. The result has no reason if the copy could be swapped in now.
-func loadCopy(d *draft, p state.PreparedRollback, load state.Restore) loadWait {
+// nextLoadStep returns the wait for a copy, which has no reason if the copy could be swapped in now. begin has the
+// task of a load that can start.
+func nextLoadStep(d *draft, p state.PreparedRollback, load state.Restore) (wait loadWait, begin []state.BeginTask) {
 	loading := loadWait{load.Backup + " is being loaded alongside the live data", workDeadline}
 	task, _ := d.Cluster.Tasks.Get(load.Service)
 	started := task.ForRollback && task.Backup == load.Backup && !task.Committed
 	if started && task.Loaded.IsZero() {
-		return loading
+		return loading, nil
 	}
 	_, host, err := TaskHost(d.Cluster, TaskOrder{Kind: state.TaskRestore, Backup: load.Backup})
 	switch {
 	case err != nil:
-		return loadWait{err.Error(), loadPatience}
+		return loadWait{err.Error(), loadPatience}, nil
 	case started:
-		return loadWait{delaysSwap(d.Cluster, p, task), workDeadline}
+		return loadWait{delaysSwap(d.Cluster, p, task), workDeadline}, nil
 	}
 	cmd := state.BeginTask{Kind: state.TaskRestore, Service: load.Service, Host: host, Backup: load.Backup, By: p.Command.By, ForRollback: true}
 	if why := makeWayForRestore(d, cmd); why != "" {
-		return loadWait{why, workDeadline}
+		return loadWait{why, workDeadline}, nil
 	}
-	if err := d.try(cmd, "a rollback"); err != nil {
-		return loadWait{err.Error(), workDeadline}
+	return loading, []state.BeginTask{cmd}
+}
+
+// loadCommands returns the commands that start the due loads. If all of several stores are loaded ahead, they
+// are a set, which starts once none of them has to wait.
+func loadCommands(c state.Cluster, p state.PreparedRollback, due []state.BeginTask) (cmds []state.Command) {
+	hasStarted := slices.ContainsFunc(p.Loads, func(r state.Restore) bool {
+		t, _ := c.Tasks.Get(r.Service)
+		return t.ForRollback && t.Backup == r.Backup
+	})
+	isWhole := len(p.Loads) > 1 && len(p.Loads) == len(p.Command.Data.Backups)
+	if isWhole && !hasStarted && c.Supports(stateformat.Sets) && canRestoreTogether(c, p.Loads) == nil {
+		if len(due) < len(p.Loads) {
+			return nil
+		}
+		return []state.Command{state.BeginSet{Service: due[0].Service, Tasks: due}}
 	}
-	return loading
+	for _, cmd := range due {
+		cmds = append(cmds, cmd)
+	}
+	return cmds
 }
 
 // delaysSwap returns what would keep the earlier code waiting for a loaded copy, or "". Jobs that

@@ -36,7 +36,7 @@ func (r *round) beginRestore(next state.Restore) (obstacle string) {
 	d := r.draft
 	task, _ := d.Cluster.Tasks.Get(next.Service)
 	started := task.Kind == state.TaskRestore && task.Backup == next.Backup && task.To == ""
-	if started && (!task.ForRollback || task.Committed) {
+	if started && (!task.ForRollback || task.Committed || len(task.Set) > 0) {
 		return ""
 	}
 	// No instance is stopped for a restore that could not start afterward.

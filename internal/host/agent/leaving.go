@@ -197,12 +197,12 @@ func stopCanWait(c state.Cluster, id string) bool {
 	return !byOperator && !blocksWake
 }
 
-// swapGrace is the grace period of a stateless instance that has used up its time before a rollback's swap.
+// swapGrace is the grace period of a stateless instance that has used up its time before the swap of a restore.
 const swapGrace = time.Second
 
-var errSwapWaits = errors.New("a rollback is waiting to swap its data")
+var errSwapWaits = errors.New("a restore is waiting to swap its data")
 
-// untilSwap returns a context that is canceled once a leaving instance has held up a rollback's swap for too
+// untilSwap returns a context that is canceled once a leaving instance has held up the swap of a restore for too
 // long. The rollback may start at any time during a stop. The caller must call done.
 func (a *Agent) untilSwap(ctx context.Context, id string) (limited context.Context, done func()) {
 	limited, cancel := context.WithCancelCause(ctx)
@@ -241,11 +241,11 @@ func unlessSwapWaits(limited context.Context, err error) error {
 	return err
 }
 
-// stopForSwap stops a stateless instance whose writes a rollback discards.
+// stopForSwap stops a stateless instance whose writes a restore discards.
 func (a *Agent) stopForSwap(ctx context.Context, c state.Cluster, op Op) error {
 	killed, err := a.stopContainer(ctx, op.Container, swapGrace)
 	if err != nil || killed == "" {
 		return err
 	}
-	return a.reportKill(ctx, op.Instance, "a rollback was waiting to restore the data, which discards its writes")
+	return a.reportKill(ctx, op.Instance, "a restore was waiting to replace the data, which discards its writes")
 }

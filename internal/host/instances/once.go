@@ -64,7 +64,7 @@ func oneOffOf(c state.Cluster, o session.Once) (one OneOff, readOnly []string, e
 		return one, nil, fmt.Errorf("service %q not found", o.Service)
 	case len(o.Command.Argv) == 0:
 		return one, nil, fmt.Errorf("a one-off container of %s requires a command", o.Service)
-	case vacated && t.Swapping():
+	case vacated && t.Kind == state.TaskRestore:
 		return one, nil, fmt.Errorf("the data of %s is being restored; try again afterward", o.Service)
 	case vacated:
 		return one, nil, fmt.Errorf("the data of %s is being moved to %s; try again afterward", o.Service, t.Host)

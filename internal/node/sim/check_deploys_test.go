@@ -87,7 +87,7 @@ func (w *world) noteDeployCommit(_, after state.Cluster, cmd state.Command) {
 			run.ran[cmd.Service] = true
 		}
 	case state.Fail, state.ReportExit, state.ScaleTo, state.SleepService, state.WakeService, state.Hold, state.StopService, state.RestartService,
-		state.RunJob, state.DrainHost, state.AdvancePair:
+		state.RunJob, state.DrainHost, state.AdvancePair, state.StopWriters:
 		run.predicted = nil
 	case state.StartService:
 		if run.released.IsZero() {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
@@ -48,6 +49,11 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 		finished, _ := cmd.(state.FinishTask)
 		if canceled, ok := cmd.(state.CancelTask); ok {
 			finished.ID = canceled.ID
+		}
+		// The parts of a set end together, unless they have started to swap.
+		hasEnded := func(part state.Task) bool { return part.ID == finished.ID }
+		if !t.Committed && slices.ContainsFunc(before.PartsOf(t), hasEnded) {
+			continue
 		}
 		// A restore fails with the primary that a standby replaces.
 		was, _ := before.Pairs.Get(t.Service)

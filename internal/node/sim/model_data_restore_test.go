@@ -28,7 +28,10 @@ func (r backupRunner) restoreDump(ctx context.Context, c state.Cluster, t state.
 	if err := ctxtime.Sleep(ctx, r.sim.dice.Between("swap/"+t.Service, 0, time.Second)); err != nil {
 		return err
 	}
+	defer r.model.checkOneMoment()
 	return r.onDestination(ctx, t, func(db *dataContainer) {
+		r.model.beginSwap(t)
+		r.model.endSwap(t)
 		r.model.loadDump(db, note.dump.contents())
 		note.swapped = true
 		r.model.backups.loaded[t.ID] = true

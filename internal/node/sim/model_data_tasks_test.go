@@ -160,6 +160,9 @@ func (r backupRunner) backUp(ctx context.Context, c state.Cluster, t state.Task)
 	if b == nil {
 		return nil, errors.New("no x-backup key")
 	}
+	if err := tasks.AwaitDatabases(ctx, r.cluster, t); err != nil {
+		return nil, err
+	}
 	began := r.cluster.Now()
 	stored, dumped, err := r.capture(c, t)
 	if b.HasRemoteTarget() {
@@ -224,6 +227,9 @@ func (r backupRunner) capture(c state.Cluster, t state.Task) (b storedBackup, du
 		if vanished && policy.OfFiles() {
 			return b, dumped, fmt.Errorf("%s has lost its data", s.Mount().Place())
 		}
+	}
+	if policy.OfFiles() {
+		r.model.checkSetOrder(t)
 	}
 	b.promised = r.model.countedAsBackedUp(c, t.Service)
 	return b, dumped, nil
@@ -365,9 +371,10 @@ func (r backupRunner) swap(ctx context.Context, t state.Task, note *taskNote) er
 	if err := r.vacate(ctx, t, storage); err != nil {
 		return err
 	}
-	if err := r.empty(note, storage); err != nil {
+	if err := r.empty(t, note, storage); err != nil {
 		return err
 	}
+	r.model.checkOneMoment()
 	// A daemon that stops here leaves the storage incomplete, until it continues the swap.
 	if err := ctxtime.Sleep(ctx, r.model.sizeDelay()+r.sim.dice.Between("swap/"+t.Service, 0, 3*time.Second)); err != nil {
 		return err
@@ -377,11 +384,12 @@ func (r backupRunner) swap(ctx context.Context, t state.Task, note *taskNote) er
 		r.diskOf(pathOf(p.mount)).replace(pathOf(p.mount), p.files)
 	}
 	note.swapped = true
+	r.model.endSwap(t)
 	return nil
 }
 
 // empty removes the data that a swap replaces.
-func (r backupRunner) empty(note *taskNote, storage []state.Mount) error {
+func (r backupRunner) empty(t state.Task, note *taskNote, storage []state.Mount) error {
 	defer r.model.lock()()
 	for _, k := range r.model.running() {
 		writes := func(m state.Mount) bool {
@@ -391,6 +399,7 @@ func (r backupRunner) empty(note *taskNote, storage []state.Mount) error {
 			return fmt.Errorf("container %s is using the data", k.launch.Name)
 		}
 	}
+	r.model.beginSwap(t)
 	for _, p := range note.staged {
 		r.giveUpUnmounted(p.mount)
 		r.model.giveUp(r.contents(p.mount).without(p.files.contents("")))

@@ -38,6 +38,8 @@ type dataModel struct {
 	targets  targetModel
 	orders   orderModel
 	archives map[chainKey]*chainFiles
+	// torn holds the sets whose swap has started by ID.
+	torn map[string]tornSet
 	// copies holds the data that is in transit between hosts.
 	copies []map[string]fileTree
 	// waitingFor is the last result of unfinished, and waitingSince is when it changed.
@@ -86,6 +88,7 @@ func newDataModel(w *world) *dataModel {
 		w: w, hosts: map[string]*dataHost{}, network: fileTree{}, containers: map[string]*dataContainer{},
 		written: fileTree{}, writers: map[string][]string{}, backups: newBackupModel(), archives: map[chainKey]*chainFiles{},
 
+		torn:    map[string]tornSet{},
 		targets: targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
 	}
 }
@@ -213,6 +216,7 @@ func (d *dataModel) write(k *dataContainer, m state.Mount, migration string) {
 
 // tick lets every container that serves take a write, and checks what each one sees.
 func (d *dataModel) tick(state.Cluster) {
+	d.checkOneMoment()
 	defer d.lock()()
 	d.checkArchives()
 	d.checkStores()
@@ -384,6 +388,10 @@ func (d *dataModel) commit(before, after state.Cluster, cmd state.Command) {
 		}
 	case state.ClaimBackup, state.ReportUnknownFiles, state.ReconcileBackups:
 		d.noteEvidence(before, cmd)
+	case state.StartService:
+		if before.Tasks.Len() == 0 {
+			clear(d.torn)
+		}
 	case state.PruneNow:
 		delete(d.backups.policies, cmd.Service)
 	case state.BeginTask:

@@ -208,9 +208,11 @@ func phasesOf(c state.Cluster, service string) (all []operation) {
 	h, _ := c.Hosts.Get(cmp.Or(home.Host, newest.Host))
 	t, _ := c.Tasks.Get(service)
 	p, _ := c.Pairs.Get(service)
+	tasks := slices.Collect(c.Tasks.Values())
 	for kind, holds := range map[string]bool{
 		atRest: true, inRollout: c.Rollout.Of(service), inPause: c.Rollout.Paused, inRollback: c.Rollout.Back,
 		inSwap: t.Swapping(), inOutage: h.IsLost(),
+		inSetStop: slices.ContainsFunc(tasks, state.Task.StopsWriters), inSetSwap: t.StopsWriters() && t.Committed,
 	} {
 		if holds && kind == inOutage {
 			all = append(all, operation{kind, p.Standby.Host, h.Name})

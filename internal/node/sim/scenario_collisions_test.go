@@ -162,8 +162,9 @@ func intrusions() []intrusion {
 }
 
 // collide draws the collision of a seed.
-func collide(seed uint64) scenario {
-	all := situations()
+func collide(seed uint64) scenario { return collideIn(situations(), seed) }
+
+func collideIn(all []situation, seed uint64) scenario {
 	in, by := all[seed%uint64(len(all))], intrusions()[seed/uint64(len(all))%uint64(len(intrusions()))]
 	g := &generator{random: rand.New(rand.NewPCG(seed, 6)), project: composeKeys{}, hosts: []hostSize{roomyHost()}}
 	addSite(g, g.project, "web")

@@ -65,6 +65,7 @@ func attachData(w *world) hooks {
 	return hooks{
 		actions: map[string]func(step){
 			"backup": d.backUp, "verify": d.onBackup(state.TaskRestoreTest), "restore": d.onBackup(state.TaskRestore),
+			"backup-set": d.backUpSet, "verify-set": d.onSet(state.TaskRestoreTest), "restore-set": d.onSet(state.TaskRestore),
 			"start-over": d.startOver, "regret": d.regret, "prune": d.pruneNow,
 			"rollback-with-data": func(st step) { d.rollBackWithData(uint64(st.n)) },
 			"move":               d.move, "recover": d.recoverHost, "switch": d.switchPrimary, "failover": d.failOver,
@@ -320,7 +321,12 @@ func backupStep(g *generator) step {
 		return step{}
 	}
 	action := g.pick("backup", "backup", "backup", "restore", "restore", "verify", "start-over", "prune")
-	return step{action: action, service: name, n: g.intn(3)}
+	st := step{action: action, service: name, n: g.intn(3)}
+	stores := slices.DeleteFunc(dataServices(g), func(name string) bool { return g.project.of(name, "x-backup.to") == "" })
+	if len(stores) > 1 && st.n > 0 && slices.Contains([]string{"backup", "restore", "verify"}, action) {
+		st.action += "-set"
+	}
+	return st
 }
 
 func drawBeforeDeploy(g *generator) {

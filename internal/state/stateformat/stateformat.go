@@ -66,6 +66,8 @@ const (
 	SafeDefaults = 23
 	// ExactDeploys adds what makes a deploy's result agree with its files.
 	ExactDeploys = 24
+	// Sets adds the restore of all stores of a project at once. Its hosts send backups to each other.
+	Sets = 25
 )
 
 // Floor is the oldest format with which this version can share a cluster, and FloorVersion is the

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,13 +30,15 @@ func (w *Task) RegisterReadyTimeout(c *cobra.Command) {
 
 // AwaitRestored waits until the services whose data a restore has replaced are ready.
 func (w *Task) AwaitRestored(ctx context.Context, client *api.Client, services []string) error {
-	var errs []error
+	errs, running := make([]error, len(services)), make([]bool, len(services))
 	since := time.Now()
-	for _, service := range services {
-		switch running, err := w.AwaitReady(ctx, client, service, since); {
-		case err != nil:
-			errs = append(errs, err)
-		case running && !w.JSON:
+	var waits sync.WaitGroup
+	for n, service := range services {
+		waits.Go(func() { running[n], errs[n] = w.AwaitReady(ctx, client, service, since) })
+	}
+	waits.Wait()
+	for n, service := range services {
+		if running[n] && !w.JSON {
 			w.Screen().Printf("%s is ready\n", service)
 		}
 	}

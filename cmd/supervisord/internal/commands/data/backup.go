@@ -20,8 +20,8 @@ func Backup(e cli.Env) *cobra.Command {
 		Use:   "backup",
 		Short: "Take, list, verify and restore backups of databases and volumes",
 		Example: `  supervisord backup list
-  supervisord backup now db
-  supervisord backup restore db-20261126-030000-123`,
+  supervisord backup now
+  supervisord backup restore --at latest`,
 		Args: cli.Subcommand,
 		RunE: e.NeedsSubcommand,
 	}
@@ -43,7 +43,9 @@ func taskThen(w *progress.Task, c *cobra.Command, begin taskStarter, then func(c
 	w.Register(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		return w.WithClient(func(client *api.Client) error {
-			begun, err := w.Begin(cmd.Context(), func() (api.TaskAnswer, error) { return begin(cmd.Context(), client.WithoutWaiting(), args[0]) })
+			begun, err := w.Begin(cmd.Context(), func() (api.TaskAnswer, error) {
+				return begin(cmd.Context(), client.WithoutWaiting(), strings.Join(args, ""))
+			})
 			if err != nil {
 				return err
 			}
@@ -58,10 +60,13 @@ func taskThen(w *progress.Task, c *cobra.Command, begin taskStarter, then func(c
 
 func now(e cli.Env) *cobra.Command {
 	c := &cobra.Command{
-		Use:               "now SERVICE",
-		Short:             "Take a backup now and wait for the result",
-		Example:           "  supervisord backup now db",
-		Args:              cli.Want("SERVICE"),
+		Use:   "now [SERVICE]",
+		Short: "Take a backup now and wait for the result",
+		Long: `Without a SERVICE, now backs up the whole project as a set: first the databases,
+and then the files, so that the set has the file of every row.`,
+		Example: `  supervisord backup now
+  supervisord backup now db`,
+		Args:              cli.AtMostOne("SERVICE"),
 		ValidArgsFunction: cli.Names(e, cli.Services),
 	}
 	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, service string) (api.TaskAnswer, error) {
@@ -73,7 +78,7 @@ func now(e cli.Env) *cobra.Command {
 func verify(e cli.Env) *cobra.Command {
 	var at string
 	c := &cobra.Command{
-		Use:   "verify ID",
+		Use:   "verify [ID]",
 		Short: "Check that a backup can be restored",
 		Long: `verify runs a restore test: it restores the backup into a temporary container
 that uses the same image and has no network, then compares the tables and rows
@@ -81,16 +86,20 @@ with what was dumped. All other copies of the backup are checked against their
 checksums.
 
 With --at, name a service instead of a backup. The test uses its newest backup up
-to that time. A continuous backup is checked for gaps, and replayed up to that time.`,
+to that time. A continuous backup is checked for gaps, and replayed up to that time.
+With --at and no service, the test covers the project's set.`,
 		Example: `  supervisord backup verify db-20261126-030000-123
-  supervisord backup verify db --at latest`,
-		Args:              cli.Want("ID"),
+  supervisord backup verify --at latest`,
+		Args:              idUnlessAt,
 		ValidArgsFunction: cli.Names(e, ids),
 	}
-	c.Flags().StringVar(&at, "at", "", "test a service's backup as of "+atUsage)
+	c.Flags().StringVar(&at, "at", "", "test the backup of the project or a service as of "+atUsage)
 	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
 		if c.Flags().Changed("at") {
-			return verifyPoint(ctx, e, client, e.Qualify(id), at)
+			var err error
+			if id, err = backupAt(ctx, client, e.Qualify(id), at); err != nil {
+				return api.TaskAnswer{}, err
+			}
 		}
 		return client.VerifyBackup(ctx, id, api.BackupUse{By: e.User()})
 	})

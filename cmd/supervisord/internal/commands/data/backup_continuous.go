@@ -1,11 +1,8 @@
 package data
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"path"
 	"slices"
 	"strings"
@@ -66,41 +63,6 @@ func pointToRestore(name, at string, use *api.BackupUse) (id, question string, e
 	}
 	return p.ID(), fmt.Sprintf("The restore replaces all databases of %s with %s as of %s, and restarts %[1]s.\nLater writes will no longer be in use. The current data is kept under another name.",
 		service, path.Base(name), pointName(p)), nil
-}
-
-// backupAt returns the ID of the backup that --at names, or "" if it names a point of a continuous backup.
-func backupAt(ctx context.Context, client *api.Client, service, at string) (string, error) {
-	p, err := pointAt(service, at)
-	if err != nil {
-		return "", err
-	}
-	all, err := client.Backups(ctx, "")
-	isDumped := func(s api.BackupStatus) bool { return s.Service == service && s.Continuous == nil }
-	if err != nil || !slices.ContainsFunc(all.Services, isDumped) {
-		return "", err
-	}
-	for _, b := range all.Backups {
-		if b.Service == service && (p.At.IsZero() || !b.Began.After(p.At)) && !b.Unavailable() && b.Damaged == "" {
-			return b.ID, nil
-		}
-	}
-	return "", &api.Error{
-		Status: http.StatusNotFound, Message: fmt.Sprintf("%s has no intact backup for --at %s", service, at),
-		Hint: "run supervisord backup list " + service,
-	}
-}
-
-// verifyPoint starts a restore test of the backup that --at names.
-func verifyPoint(ctx context.Context, e cli.Env, client *api.Client, service, at string) (api.TaskAnswer, error) {
-	p, err := pointAt(service, at)
-	if err != nil {
-		return api.TaskAnswer{}, err
-	}
-	id, err := backupAt(ctx, client, service, at)
-	if err != nil {
-		return api.TaskAnswer{}, err
-	}
-	return client.VerifyBackup(ctx, cmp.Or(id, p.ID()), api.BackupUse{By: e.User()})
 }
 
 // withPoints returns the backups, newest first, with the end of each continuous backup among

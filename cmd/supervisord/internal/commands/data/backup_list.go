@@ -26,6 +26,7 @@ func list(e cli.Env) *cobra.Command {
 		Short: "List backups and the backup status of each service",
 		Long: `List the backups that the cluster has a record of. REVISION is the revision that
 was using the data. In MIGRATIONS, migrate@7 is the job migrate of revision 7.
+A set has all stores of the project, and SPREAD is the time between their backups.
 
 With a LOCATION, list what a bucket or directory holds instead, including the backups
 of other clusters. LOCATION is a target, TARGET/CLUSTER or TARGET/CLUSTER/SERVICE; the
@@ -72,6 +73,10 @@ func printBackups(s console.Screen, a api.Backups) {
 		return
 	}
 	s.Table(statusRows(a.Services, a.At))
+	if len(a.Sets) > 0 {
+		s.Printf("\n")
+		s.Table(setRows(a.Sets, a.At))
+	}
 	if len(a.Backups) > 0 {
 		s.Printf("\n")
 		s.Table(backupRows(a.Backups, a.At))

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,14 +12,19 @@ import (
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/cli"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/console"
 	"github.com/supervisord/supervisord/cmd/supervisord/internal/progress"
+	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-const restoreHelp = `Load a backup into new databases alongside the live ones, check that they are
-complete, and then swap them. PostgreSQL, MySQL and MariaDB keep the previous
-databases under other names. Redis does not keep its previous data, and rejects
-writes with a READONLY error while it loads the restored data. If the server
-cannot start, a new one loads the backup, and the previous files are kept.
+const restoreHelp = `With --at and no ID, restore the project's newest set up to that time. All of its
+backups are loaded while the application runs. Its services then stop once, all
+stores are swapped, and the services start again. If one load fails, nothing changes.
+
+With an ID, load that backup into new databases alongside the live ones, check
+that they are complete, and then swap them. PostgreSQL, MySQL and MariaDB keep
+the previous databases under other names. Redis does not keep its previous data,
+and rejects writes with a READONLY error while it loads the restored data. If the
+server cannot start, a new one loads the backup, and the previous files are kept.
 
 Backups of the files, restic and command engines are restored into new storage.
 The services that mount the old storage then stop briefly while the two are
@@ -34,8 +40,8 @@ After a restore into a preview, its migrations and other jobs run again, and the
 command fails unless they complete. In any other project, the command fails if
 the restored data lacks a migration, and names the run-job or rollback to run.
 
-With --at, name a service instead of a backup. Its newest backup up to that time
-is restored. With x-backup.continuous, its server is restored to that very time.
+With --at and the name of a service, its newest backup up to that time is
+restored. With x-backup.continuous, its server is restored to that very time.
 
 Repeating the command follows the first restore, or reports that it is done if
 it has finished within the last 30 minutes and since the last deploy. --again
@@ -49,15 +55,16 @@ func restore(e cli.Env) *cobra.Command {
 	var yes bool
 	var at string
 	c := &cobra.Command{
-		Use:   "restore ID",
-		Short: "Restore a backup",
+		Use:   "restore [ID]",
+		Short: "Restore the project, or one backup",
 		Long:  restoreHelp,
-		Example: `  supervisord backup restore db-20261126-030000-123
+		Example: `  supervisord backup restore --at latest
+  supervisord backup restore db-20261126-030000-123
   supervisord backup restore db-20261126-030000-123 --to database:look --only shop
   supervisord backup restore db --at latest
   supervisord backup restore db --at 2026-11-26T14:03:59Z
   supervisord backup restore s3://bucket/prefix/CLUSTER/db/ID --service db --trust`,
-		Args:              cli.Want("ID"),
+		Args:              idUnlessAt,
 		ValidArgsFunction: cli.Names(e, ids),
 	}
 	w := &progress.Task{Env: e}
@@ -70,16 +77,13 @@ func restore(e cli.Env) *cobra.Command {
 		find := func() (string, string, error) { return backupToRestore(ctx, client, name, &use) }
 		if c.Flags().Changed("at") {
 			if !strings.Contains(name, "/") {
-				name = e.Qualify(name)
+				var err error
+				if name, err = backupAt(ctx, client, e.Qualify(name), at); err != nil {
+					return api.TaskAnswer{}, err
+				}
 			}
-			id, err := backupAt(ctx, client, name, at)
-			if err != nil {
-				return api.TaskAnswer{}, err
-			}
-			if id != "" {
-				name = id
-			} else {
-				find = func() (string, string, error) { return pointToRestore(name, at, &use) }
+			if p, isPoint := state.ParsePoint(name); isPoint || strings.Contains(name, "/") {
+				find = func() (string, string, error) { return pointToRestore(cmp.Or(p.Service, name), at, &use) }
 			}
 		}
 		id, question, err := find()
@@ -96,7 +100,7 @@ func restore(e cli.Env) *cobra.Command {
 		return w.Begin(ctx, func() (api.TaskAnswer, error) { return client.WithoutWaiting().RestoreBackup(ctx, id, use) })
 	})
 	c.Flags().StringVar(&use.To, "to", "", "database:NAME, volume:NAME, service:NAME or file:/PATH (default: replace the live data)")
-	c.Flags().StringVar(&at, "at", "", "restore a service to "+atUsage)
+	c.Flags().StringVar(&at, "at", "", "restore the project or a service to "+atUsage)
 	c.Flags().StringVar(&use.Only, "only", "", "restore only this database, or this volume of a backup of files")
 	c.Flags().BoolVar(&use.Again, "again", false, "restore even if the same restore has just finished")
 	c.Flags().BoolVar(&use.Trust, "trust", false, "restore a backup that the cluster has no record of")
@@ -112,6 +116,9 @@ func restore(e cli.Env) *cobra.Command {
 // A name with a slash is the location of a backup that the cluster has no
 // record of.
 func backupToRestore(ctx context.Context, client *api.Client, name string, use *api.BackupUse) (id, question string, err error) {
+	if state.IsSet(name) {
+		return setToRestore(ctx, client, name)
+	}
 	i := strings.LastIndex(name, "/")
 	if i < 0 {
 		if client.Project() != "" && strings.HasPrefix(use.To, "service:") {

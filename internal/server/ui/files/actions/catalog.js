@@ -115,7 +115,12 @@ export const backUp = (service) => ({
   run: async () => checks.task(await post("v1/backups", { service, by }), "The backup is complete"),
 });
 
-/** @param {api.Backup} backup */
+export const backUpProject = () => ({
+  label: "Back up all", title: "Back up the project", text: "The databases are backed up first, and then the files, as one set.",
+  run: async () => checks.task(await post("v1/backups", { by }), "The backup is complete"),
+});
+
+/** @param {{id: string, began: string}} backup a backup or a set */
 export const testRestore = (backup) => ({
   label: "Test", confirm: "Run restore test", title: `Test the backup of ${format.time(backup.began)}`,
   text: "The backup is restored into a temporary container and checked. The live data is not affected.",

@@ -1,6 +1,6 @@
 // Databases and other services with backups, and the page of one.
 import { ActionButton } from "../actions/button.js";
-import { backUp, restoreCopy, testRestore } from "../actions/catalog.js";
+import { backUp, backUpProject, restoreCopy, testRestore } from "../actions/catalog.js";
 import { useStatus } from "../core/cluster.js";
 import * as format from "../core/format.js";
 import { html } from "../core/html.js";
@@ -74,12 +74,46 @@ const columns = [
   { title: "Next backup", class: "wide", cell: (s) => html`<${Ago} at=${s.backup?.next} />` },
 ];
 
-export const Databases = () => html`
-  <${Header} title="Databases" detail="Databases, and other services with backups" />
-  <${Panel}>
-    <${Table} label="Databases" columns=${columns} rows=${storesOf(useStatus())}
-      empty=${html`<${Empty} title="No databases">A service is a database if its image is a known one, or if it has <code>x-database</code>.<//>`} />
+/** @param {Props<{set: api.StateBackupSet}>} props */
+function SetState({ set }) {
+  if (set.damaged) return html`<${State} tone="bad">Damaged<//>`;
+  return set.verified ? html`<${State} tone="good">Verified<//>` : html`<${State} tone="idle">Not tested<//>`;
+}
+
+/** @type {Column<api.StateBackupSet>[]} */
+const setColumns = [
+  { title: "Taken", class: "lead", cell: (s) => html`<${Time} at=${s.began} />` },
+  { title: "State", class: "lead", cell: (s) => html`<${SetState} set=${s} />` },
+  { title: "ID", class: "medium", cell: (s) => html`<code>${s.id}</code>` },
+  { title: "Stores", class: "medium grow clip", cell: (s) => s.backups.map((b) => b.service).join(", ") },
+  { title: "Size", numeric: true, class: "medium", cell: (s) => format.bytes(s.size) },
+  { title: "", class: "tools", cell: (s) => html`<${ActionButton} action=${testRestore(s)} small />` },
+];
+
+const Sets = () => html`
+  <${Panel} title="Backup sets">
+    <${Loaded} result=${useGet("v1/backups")}>
+      ${(/** @type {api.Backups} */ { sets = [] }) => html`
+        <div class="stacked">
+          <${Table} label="Backup sets" columns=${setColumns} rows=${sets} limit=${15}
+            empty=${html`<${Empty} title="No sets yet">A set has the backups of all stores from one moment.<//>`} />
+        </div>`}
+    <//>
   <//>`;
+
+export function Databases() {
+  const stores = storesOf(useStatus());
+  const hasSets = stores.filter((s) => s.backup?.engine).length > 1;
+  return html`
+    <${Header} title="Databases" detail="Databases, and other services with backups">
+      ${hasSets && html`<${ActionButton} action=${backUpProject()} primary />`}
+    <//>
+    <${Panel}>
+      <${Table} label="Databases" columns=${columns} rows=${stores}
+        empty=${html`<${Empty} title="No databases">A service is a database if its image is a known one, or if it has <code>x-database</code>.<//>`} />
+    <//>
+    ${hasSets && html`<${Sets} />`}`;
+}
 
 /** @param {Props<{backup: api.Backup}>} props */
 function BackupState({ backup: b }) {
