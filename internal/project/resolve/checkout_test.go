@@ -275,3 +275,17 @@ func TestUsersShareADirectory(t *testing.T) {
 		a.deploy(shared.request("HOME=" + step[1]))
 	}
 }
+
+func TestFileWithByteOrderMarkIsNoEdit(t *testing.T) {
+	t.Parallel()
+	a, client, _ := deployed(t)
+	const utf16 = "\xff\xfea\x00"
+	client.write("conf/my.conf", utf16)
+	client.write("web.env", "\ufeffKEY=two\r\n")
+	spec, _ := a.deploy(client.request())
+	c, _ := a.cluster.Current()
+	if edits, err := a.project.Edits(c); edits != "" || err != nil || c.Spec.Revision != spec.Revision {
+		t.Errorf("revision %d has the edits %q: %v", c.Spec.Revision, edits, err)
+	}
+	a.wantMounted("web", "/conf", utf16, 0o644)
+}

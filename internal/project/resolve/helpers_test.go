@@ -196,7 +196,9 @@ func (h *host) revision(n uint64) state.Spec {
 	h.synced()
 	spec := h.spec()
 	if spec.Revision != n {
-		h.t.Fatalf("revision %d is active, want %d", spec.Revision, n)
+		c, _ := h.cluster.Current()
+		active, _ := c.Releases.Get(state.ReleaseKey(spec.Revision))
+		h.t.Fatalf("revision %d by %s is active, want %d: %v", spec.Revision, active.By, n, spec.Services["web"].Container.Environment)
 	}
 	return spec
 }

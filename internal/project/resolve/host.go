@@ -123,13 +123,14 @@ func readDisk(path string) diskFile {
 		f.Perm.UID = int(sys.Uid)
 		f.Perm.GID = int(sys.Gid)
 	}
-	data, err := compose.ReadFile(path)
-	if err != nil {
-		f.Sum = fmt.Sprintf("%d bytes at %d", info.Size(), info.ModTime().UnixNano())
+	f.Sum = fmt.Sprintf("%d bytes at %d", info.Size(), info.ModTime().UnixNano())
+	if info.Size() > compose.MaxFileSize {
 		return f
 	}
-	f.Sum = checksum(data)
-	f.data = append([]byte{}, data...)
+	// A revision stores the bytes as they are, so they are not decoded.
+	if data, err := os.ReadFile(path); err == nil {
+		f.Sum, f.data = checksum(data), data
+	}
 	return f
 }
 

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	textfile "github.com/supervisord/supervisord/internal/base/text"
 	"github.com/supervisord/supervisord/internal/project/compose"
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -141,7 +142,7 @@ var assignment = regexp.MustCompile(`(?m)^\s*(?:export\s+)?(\w+)\s*[=:](.*)$`)
 // dotEnvOf returns the first line of each value in an env file, as it is written.
 func dotEnvOf(data []byte) map[string]string {
 	all := map[string]string{}
-	for _, m := range assignment.FindAllSubmatch(data, -1) {
+	for _, m := range assignment.FindAllSubmatch(textfile.Decode(data), -1) {
 		all[string(m[1])] = "=" + strings.TrimSpace(string(m[2]))
 	}
 	return all
