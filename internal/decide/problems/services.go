@@ -278,6 +278,10 @@ func restoreHint(v View, name string, f state.FailureStreak) string {
 	if f.Count < 2 || hasOtherCause || !c.Spec.BackupOf(name).OfDatabase() || len(slices.Collect(c.BackupsOf(name))) == 0 {
 		return ""
 	}
+	if p, _ := c.Pairs.Get(name); p.Standby.Stage == state.StandbyBuilt {
+		// The standby has later writes than any backup, and a restore would discard it.
+		return "; if its files are damaged, run supervisord data switch " + name
+	}
 	return "; if its files are damaged, run supervisord backup restore " + name + " --at latest"
 }
 

@@ -45,15 +45,19 @@ func TestMissingStorageHintFitsTheBackup(t *testing.T) {
 		hint        string
 	}{
 		"no backup":   {hint: "start without them: " + forget},
-		"dump":        {own: &state.Backup{Engine: "postgres"}, hint: "then restore a backup: " + forget},
-		"files":       {own: files, hint: "a backup of store: supervisord backup restore ID"},
+		"dump":        {own: &state.Backup{Engine: "postgres"}, hint: "backup restore store --at latest"},
+		"shared dump": {own: &state.Backup{Engine: "postgres"}, hint: "then restore a backup: " + forget},
+		"files":       {own: files, hint: "backup restore store --at latest"},
 		"other files": {own: partial, hint: "start without them: " + forget},
-		"shared":      {sharer: files, hint: "a backup of sharer: supervisord backup restore ID"},
+		"shared":      {sharer: files, hint: "backup restore sharer --at latest"},
 	} {
 		v := healthy()
 		c := &v.Cluster
 		c.Spec.Services["store"] = state.Service{Name: "store", Stateful: true, Container: mounts, Backup: test.own}
 		c.Spec.Services["sharer"] = state.Service{Name: "sharer", Stateful: true, Container: mounts, Backup: test.sharer}
+		if name == "dump" {
+			delete(c.Spec.Services, "sharer")
+		}
 		c.Storage = c.Storage.Put("uploads", state.Storage{
 			Service: "store", Host: "a", Type: "volume", Source: "uploads", Target: "/in", Missing: state.StorageEmpty,
 		})
