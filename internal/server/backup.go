@@ -48,6 +48,7 @@ func (v view) backupStatus(name string) *api.BackupStatus {
 		Failures: v.streak(name, line.Backup), RestoreTestFailures: v.streak(name, line.RestoreTest),
 		PruneFailures: cmp.Or(v.streak(name, line.Prune), v.streak(name, archive.Prune)), Removing: removing(archive),
 	}
+	_, out.External = v.Spec.ExternalDatabase(name)
 	for r := range v.BackupsOf(name) {
 		out.Count++
 		if !r.Unavailable() {
@@ -143,7 +144,7 @@ func (s *server) backups(r *http.Request) (any, error) {
 		}
 	}
 	if only == "" {
-		body.Sets = v.backupSets()
+		body.Sets, body.JustRestored = v.backupSets(), v.justRestored()
 	}
 	if only != "" && len(body.Services) == 0 {
 		return nil, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("service %q not found or has no backups", only)}

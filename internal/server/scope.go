@@ -235,6 +235,9 @@ func (p selection) qualifyOrder(c state.Cluster, o api.TaskOrder) (api.TaskOrder
 	}
 	record, _ := c.FindBackup(o.Backup)
 	affected := []string{o.Service, record.Service}
+	if state.IsSet(o.Backup) {
+		affected = append(affected, o.Backup)
+	}
 	if to, ok := strings.CutPrefix(o.To, "service:"); ok && to != "" && o.Kind == state.TaskRestore {
 		o.To, affected = "service:"+p.qualify(to), []string{p.qualify(to)}
 	}

@@ -24,6 +24,16 @@ func (v view) backupSets() (all []state.BackupSet) {
 	return all
 }
 
+// justRestored returns the backups of the selected projects whose restore would now be a repetition.
+func (v view) justRestored() (ids []string) {
+	for r := range v.TaskResults.Values() {
+		if _, isRepeated := v.AlreadyRestored(r.Task, v.now); isRepeated && r.To == "" && !slices.Contains(ids, r.Backup) {
+			ids = append(ids, r.Backup)
+		}
+	}
+	return ids
+}
+
 // begunSet returns the response to an order for a set. before is the state from before the order.
 func (s *server) begunSet(r *http.Request, t state.Task, before state.Cluster) api.TaskAnswer {
 	a, isKnown := s.setAnswer(r, t.ID)
@@ -87,7 +97,7 @@ func joinResults(all *api.TaskAnswer, parts []api.TaskAnswer) {
 		}
 	}
 	if len(failures) > 0 && all.Task.Committed && len(parts) > 1 {
-		failures = append(failures, "the services stay stopped, because the stores may now differ; repeat the restore, or run supervisord start")
+		failures = append(failures, "the services stay stopped, because the stores may now differ; repeat the restore, or run supervisord start SERVICE for each")
 	}
 	all.Result.Detail, all.Result.Error = strings.Join(details, "\n"), strings.Join(failures, "\n")
 	all.Restored = slices.Compact(slices.Sorted(slices.Values(all.Restored)))

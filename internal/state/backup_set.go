@@ -1,9 +1,7 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,7 +51,7 @@ func (c Cluster) AwaitsDatabases(t Task) bool {
 // BackupSet is the data of a whole project at one moment.
 type BackupSet struct {
 	ID string `json:"id"`
-	// Began is the start of its first backup, and Spread is the time until the start of its last one.
+	// Began is the start of its first backup, and Spread is the longest time between that and another one.
 	Began  time.Time     `json:"began"`
 	Spread time.Duration `json:"spread"`
 	// Backups has one backup for each store, which may be a point of a continuous backup.
@@ -67,7 +65,7 @@ type BackupSet struct {
 func (s *BackupSet) add(b BackupRecord) {
 	s.Backups = append(s.Backups, Restore{Service: b.Service, Backup: b.ID})
 	s.Size += b.Size
-	s.Spread = max(s.Spread, b.Began.Sub(s.Began))
+	s.Spread = max(s.Spread, b.Began.Sub(s.Began).Abs())
 	s.Verified = s.Verified && b.Restorable()
 	s.Damaged = s.Damaged || b.Damaged != ""
 }
@@ -80,72 +78,66 @@ func (s Spec) Stores() []string {
 	})
 }
 
-// BackupSets returns the complete sets of the view's project, newest first. A project with one store has none.
-func (c Cluster) BackupSets() (sets []BackupSet) {
+// BackupSets returns the sets of the view's project that have every store, newest first. A project with one store has none.
+func (c Cluster) BackupSets() []BackupSet { return slices.Collect(c.backupSets) }
+
+func (c Cluster) backupSets(yield func(BackupSet) bool) {
 	stores := c.Spec.Stores()
 	if len(stores) < 2 {
-		return nil
+		return
 	}
-	// The time tells apart the indexes of a rebuilt cluster and of its predecessor.
-	type start struct {
-		index uint64
-		at    time.Time
+	// Every set has a backup of this store, because no point can stand in for it.
+	lead := stores[max(0, slices.IndexFunc(stores, func(name string) bool { return c.Spec.ContinuousOf(name) == nil }))]
+	for _, b := range slices.Backward(slices.Collect(c.BackupsOf(lead))) {
+		if set, isComplete := c.setWith(b, stores); isComplete && !yield(set) {
+			return
+		}
 	}
-	groups, oldest := map[start][]BackupRecord{}, map[string]uint64{}
+}
+
+// setWith returns the set of the backups that have started together with one.
+func (c Cluster) setWith(lead BackupRecord, stores []string) (set BackupSet, isComplete bool) {
+	start := strings.TrimPrefix(lead.ID, lead.Service)
+	set = BackupSet{ID: SetID(c.Scope(), BackupIndex(lead.ID)), Began: lead.Began, Verified: true}
+	parts := map[string]BackupRecord{}
 	for _, name := range stores {
-		for b := range c.BackupsOf(name) {
-			key := start{BackupIndex(b.ID), BackupTime(b.ID)}
-			if oldest[name] = cmp.Or(oldest[name], key.index); !b.Unavailable() {
-				groups[key] = append(groups[key], b)
+		if b, exists := c.Backups.Get(BackupKey(name, name+start)); exists && !b.Unavailable() {
+			if parts[name] = b; b.Began.Before(set.Began) {
+				set.Began = b.Began
 			}
 		}
 	}
-	newestFirst := func(a, b start) int { return cmp.Or(cmp.Compare(b.index, a.index), b.at.Compare(a.at)) }
-	for _, key := range slices.SortedFunc(maps.Keys(groups), newestFirst) {
-		if set, isComplete := c.setOfBackups(groups[key], stores, oldest); isComplete {
-			sets = append(sets, set)
-		}
-	}
-	return sets
-}
-
-// setOfBackups returns the set of the backups that have started together. oldest has the index of each store's first backup.
-func (c Cluster) setOfBackups(group []BackupRecord, stores []string, oldest map[string]uint64) (set BackupSet, isComplete bool) {
-	first := slices.MinFunc(group, func(a, b BackupRecord) int { return a.Began.Compare(b.Began) })
-	set = BackupSet{ID: SetID(c.Scope(), BackupIndex(first.ID)), Began: first.Began, Verified: true}
 	for _, name := range stores {
-		if at := slices.IndexFunc(group, func(b BackupRecord) bool { return b.Service == name }); at >= 0 {
-			set.add(group[at])
-		} else if point, ok := c.pointRecord(Point{Service: name, At: first.Began.Truncate(time.Microsecond)}); ok {
-			a, _ := c.Archives.Get(name)
-			point.Verified = a.Tested
-			set.add(point)
-		} else if c.belongsWith(first, name, oldest[name]) {
+		b, exists := parts[name]
+		if !exists {
+			b, exists = c.pointOfSet(name, set.Began)
+		}
+		if !exists {
 			return set, false
 		}
+		set.add(b)
 	}
 	return set, true
 }
 
-// belongsWith reports whether a backup's set is incomplete without a store. It is not if the store was
-// added later, or if the set is scheduled and the store is not.
-func (c Cluster) belongsWith(b BackupRecord, store string, oldest uint64) bool {
-	if b.By == "schedule" && c.BackupScheduleOf(store) == "" && c.Spec.ContinuousOf(store) == nil {
-		return false
+// pointOfSet returns the part that a continuous backup has in a set.
+func (c Cluster) pointOfSet(service string, began time.Time) (BackupRecord, bool) {
+	point, exists := c.pointRecord(Point{Service: service, At: began.Truncate(time.Microsecond)})
+	// A server that has been down since before the set will never archive that time.
+	if end, _ := c.pointRecord(Point{Service: service}); exists && !end.Began.After(began) && c.Working(service) == 0 {
+		point = end
 	}
-	if b.Data != nil {
-		if r, retained := c.Releases.Get(ReleaseKey(b.Data.Revision)); retained {
-			return r.Spec.BackupOf(store) != nil
-		}
-	}
-	return oldest <= BackupIndex(b.ID)
+	a, _ := c.Archives.Get(service)
+	point.Verified = a.Tested
+	return point, exists
 }
 
-// inNewestSet returns a test of whether a service's backup is part of the newest intact set, which outlasts the retention of its stores.
-func (c Cluster) inNewestSet(service string) func(id string) bool {
-	sets := c.For(service).BackupSets()
-	at := slices.IndexFunc(sets, func(s BackupSet) bool { return !s.Damaged })
-	return func(id string) bool {
-		return at >= 0 && slices.Contains(sets[at].Backups, Restore{Service: service, Backup: id})
+// newestSet returns the newest intact set of the view's project, which outlasts the retention of its stores.
+func (c Cluster) newestSet() BackupSet {
+	for set := range c.backupSets {
+		if !set.Damaged {
+			return set
+		}
 	}
+	return BackupSet{}
 }

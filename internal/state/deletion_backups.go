@@ -67,8 +67,8 @@ func (c Cluster) ExpiredBackups(service string, now time.Time) (all []Expiry) {
 	outliving := c.outlivingBackups(service)
 	expired := c.expire(service, now, dropped)
 	if len(expired) > 0 {
-		isInSet := c.inNewestSet(service)
-		expired = slices.DeleteFunc(expired, func(e Expiry) bool { return isInSet(e.ID) })
+		set := c.For(service).newestSet()
+		expired = slices.DeleteFunc(expired, func(e Expiry) bool { return slices.Contains(set.Backups, Restore{Service: service, Backup: e.ID}) })
 	}
 	for _, e := range expired {
 		b, _ := c.Backups.Get(BackupKey(service, e.ID))

@@ -83,7 +83,7 @@ func (cmd StopWriters) apply(ch *change) error {
 func (t Task) StopsWriters() bool { return !t.WritersStopped.IsZero() }
 
 // IsWriter reports whether a service of the view's project may use some stores. Any code may, because
-// depends_on is optional. Only databases do not, and stateful servers that show no sign of it, such as a broker.
+// depends_on is optional. Only databases do not, and stateful servers of others that show no sign of it, such as a broker.
 func (c Cluster) IsWriter(service string, stores []string) bool {
 	s, defined := c.Spec.Services[service]
 	switch {
@@ -91,7 +91,7 @@ func (c Cluster) IsWriter(service string, stores []string) bool {
 		return false
 	case s.SidecarOf() != "":
 		return c.IsWriter(s.SidecarOf(), stores)
-	case !s.Stateful || s.Job != nil || s.Ingress != nil || len(s.DependsOn) > 0:
+	case !s.Stateful || s.Job != nil || s.Ingress != nil || len(s.DependsOn) > 0 || !c.isServer(s):
 		return true
 	}
 	return slices.ContainsFunc(stores, func(store string) bool {
@@ -100,16 +100,28 @@ func (c Cluster) IsWriter(service string, stores []string) bool {
 	})
 }
 
-// WritersOf returns the instances that keep a set from being swapped in, including those of removed services.
-// Those on lost hosts cannot be waited for.
+// isServer reports whether another service uses a service, and none runs the same image.
+func (c Cluster) isServer(s Service) (isUsed bool) {
+	for name, other := range c.Spec.Services {
+		if name != s.Name && other.Container.Image == s.Container.Image {
+			return false
+		}
+		isUsed = isUsed || (name != s.Name && RefersTo(c.Spec, name, s.Name))
+	}
+	return isUsed
+}
+
+// WritersOf returns the instances that keep a set from being swapped in, including those of removed services and
+// those that a rollback replaces. Those on lost hosts cannot be waited for.
 func (c Cluster) WritersOf(t Task) (all []Instance) {
 	c = c.For(t.Service)
 	for i := range c.Instances.Values() {
 		if !c.Owns(i.Service) || i.Phase == Done || c.OnLostHost(i) {
 			continue
 		}
-		_, defined := c.Spec.Services[i.Service]
-		if own, _ := c.OwnDefinition(i); c.IsWriter(i.Service, t.Set) || (!defined && !own.isDatabase()) {
+		s, defined := c.Spec.Services[i.Service]
+		isReplaced := !defined || (t.ForRollback && i.Revision != s.Hash && !i.IsAdopted())
+		if own, _ := c.OwnDefinition(i); c.IsWriter(i.Service, t.Set) || (isReplaced && !own.isDatabase() && !s.isDatabase()) {
 			all = append(all, i)
 		}
 	}
@@ -151,6 +163,19 @@ func (ch *change) failSet(t Task) {
 			ch.event(Event{Kind: EventServiceStopped, Service: name, By: byFailedRestore})
 		}
 	}
+}
+
+// AwaitsCompleteRestore reports whether the stores of the view's project may be from different moments, and
+// no operator has accepted that by starting a service.
+func (c Cluster) AwaitsCompleteRestore() (isStopped bool) {
+	for name, s := range c.Spec.Services {
+		scale, _ := c.Scales.Get(name)
+		if !scale.Stopped() && !s.Once() && c.IsWriter(name, c.Spec.Stores()) {
+			return false
+		}
+		isStopped = isStopped || (scale.Stopped() && scale.Rest.By == byFailedRestore)
+	}
+	return isStopped
 }
 
 // resumeWriters undoes the stops of failSet.

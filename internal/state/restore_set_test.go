@@ -58,7 +58,7 @@ func (s setScript) load(stores ...string) {
 	}
 	s.commit(begin)
 	for _, name := range stores {
-		s.commit(state.ReportLoaded{Task: s.task(name).ID, Service: name})
+		s.commit(state.ReportLoaded{Task: s.task(name).ID, Service: name, InServer: true})
 	}
 }
 
@@ -102,7 +102,7 @@ func TestOnlyCompleteBackupsFormASet(t *testing.T) {
 
 func TestSetSwapsOnlyWithoutWriters(t *testing.T) {
 	s, l := newSetScript(t)
-	l.must(t, state.Place{Service: "web", Host: "a"})
+	l.must(t, state.Place{Service: "web", Slot: 1, Host: "a", Revision: "1"})
 	_, web, _ := l.Instances.First()
 	s.load("db")
 	stop, swap := state.StopWriters{Task: s.task("db").ID, Service: "db"}, state.CommitSwap{Task: s.task("db").ID, Service: "db"}
@@ -111,7 +111,7 @@ func TestSetSwapsOnlyWithoutWriters(t *testing.T) {
 	l.refused(t, "have not stopped", swap)
 	l.must(t, stop)
 	l.refused(t, "have not stopped", swap)
-	l.refused(t, "is being restored", state.Place{Service: "web", Host: "a"})
+	l.refused(t, "is being restored", state.Place{Service: "web", Slot: 2, Host: "a", Revision: "1"})
 	if left := l.WritersOf(s.task("db")); len(left) != 1 || left[0].ID != web.ID {
 		t.Errorf("the writers are %+v", left)
 	}
@@ -119,7 +119,7 @@ func TestSetSwapsOnlyWithoutWriters(t *testing.T) {
 	if l.Tasks.Len() > 0 {
 		t.Errorf("after the cancellation, %+v is left", s.task("db"))
 	}
-	l.must(t, state.Place{Service: "web", Host: "a"})
+	l.must(t, state.Place{Service: "web", Slot: 2, Host: "a", Revision: "1"})
 }
 
 func TestFailedLoadEndsItsSet(t *testing.T) {
@@ -138,10 +138,30 @@ func TestFailedSwapKeepsWritersStopped(t *testing.T) {
 		scale, _ := l.Scales.Get(service)
 		return scale.Stopped()
 	}
-	if s.swap("the server has crashed"); !isStopped("web") || isStopped("db") {
+	if s.swap("the server has crashed"); !isStopped("web") || isStopped("db") || !l.AwaitsCompleteRestore() {
 		t.Errorf("after a failed swap, web is stopped: %t, and db: %t", isStopped("web"), isStopped("db"))
 	}
-	if s.swap(""); isStopped("web") {
+	if s.swap(""); isStopped("web") || l.AwaitsCompleteRestore() {
 		t.Error("web stays stopped after a complete restore")
+	}
+}
+
+func TestOnlyDatabasesAndServersOfOthersRunDuringASet(t *testing.T) {
+	c := state.New()
+	stateful := func(name, image string, environment ...string) state.Service {
+		return state.Service{Name: name, Stateful: true, Container: state.Container{Image: image, Environment: environment}}
+	}
+	c.Spec.Services = map[string]state.Service{
+		"db":     {Name: "db", Stateful: true, Database: &state.Database{Engine: "postgres"}},
+		"web":    {Name: "web", Container: state.Container{Image: "app", Environment: []string{"URLS=amqp://broker,http://api,http://search"}}},
+		"broker": stateful("broker", "rabbitmq"),
+		"worker": stateful("worker", "worker", "DATABASE_URL_FILE=/run/secrets/url"),
+		"api":    stateful("api", "app"),
+		"search": stateful("search", "search", "SOURCE=db:5432"),
+	}
+	for name := range c.Spec.Services {
+		if got := c.IsWriter(name, []string{"db"}); got != (name != "db" && name != "broker") {
+			t.Errorf("%s is a writer: %t", name, got)
+		}
 	}
 }

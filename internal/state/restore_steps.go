@@ -23,6 +23,8 @@ type RestoreSteps struct {
 	// the services that may use them were told to stop. Both require stateformat.Sets.
 	Set            []string  `json:"set,omitempty"`
 	WritersStopped time.Time `json:"writers_stopped,omitzero"`
+	// InServer means that the copy of a set's part is inside the live server, which must run for the swap.
+	InServer bool `json:"in_server,omitempty"`
 }
 
 // ReportLoaded records that the copy of a restore is ready. It also commits the swap, unless the
@@ -30,6 +32,8 @@ type RestoreSteps struct {
 type ReportLoaded struct {
 	Task    string `json:"task"`
 	Service string `json:"service"`
+	// InServer is only set for a part of a set.
+	InServer bool `json:"in_server,omitempty" since:"25"`
 }
 
 // CommitSwap lets a rollback's restore, or all restores of a set, replace the live data.
@@ -51,7 +55,7 @@ func (cmd ReportLoaded) apply(ch *change) error {
 	if err != nil || !t.Loaded.IsZero() {
 		return err
 	}
-	t.Loaded = ch.now
+	t.Loaded, t.InServer = ch.now, cmd.InServer
 	if !t.ForRollback && len(t.Set) == 0 {
 		return ch.commitSwap(t)
 	}

@@ -128,6 +128,8 @@ type (
 type (
 	BackupRecord      = state.BackupRecord
 	BackupData        = state.BackupData
+	BackupSet         = state.BackupSet
+	Restore           = state.Restore
 	BackupDrop        = state.BackupDrop
 	DataVersion       = state.DataVersion
 	AppliedMigration  = state.AppliedMigration

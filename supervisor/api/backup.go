@@ -19,7 +19,9 @@ type Backups struct {
 	// Backups lists all recorded backups, newest first.
 	Backups []Backup `json:"backups"`
 	// Sets lists the backups of whole projects, newest first. It is omitted for a project with one store.
-	Sets []state.BackupSet `json:"sets,omitempty"`
+	Sets []BackupSet `json:"sets,omitempty"`
+	// JustRestored has the IDs of the backups that are restored again only with Again.
+	JustRestored []string `json:"just_restored,omitempty"`
 	// Expired maps a service to the backups and base backups that Revision, the
 	// active one, does not retain.
 	Expired  map[string][]state.Expiry `json:"expired,omitempty"`
@@ -44,6 +46,8 @@ type Backup struct {
 type BackupStatus struct {
 	Service string `json:"service"`
 	Engine  string `json:"engine"`
+	// External is set for a database outside the compose file.
+	External bool `json:"external,omitempty"`
 	// Scheduled is set if backups are taken automatically, and Verified if
 	// restore tests are run automatically.
 	Scheduled bool `json:"scheduled"`

@@ -38,7 +38,7 @@ func fileDamages(engine string) []fileDamage {
 }
 
 func TestRestoreWithoutWorkingDatabase(t *testing.T) {
-	testenv.Full(t)
+	testenv.Release(t)
 	t.Parallel()
 	binary, _ := build(t)
 	for _, engine := range orderEngines() {

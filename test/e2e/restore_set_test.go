@@ -14,6 +14,7 @@ import (
 	"github.com/supervisord/supervisord/internal/demo/rig"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
+	"github.com/supervisord/supervisord/supervisor/api"
 )
 
 var setRows = flag.Int("sets.rows", 3000, "the rows of 1 KB in the database of TestRestoreOfSet")
@@ -54,7 +55,9 @@ func TestRestoreOfSet(t *testing.T) {
 				t.Errorf("%d orders have failed during the backup", tally.failed)
 			}
 			s.succeeds("backup", "verify", "--at", "latest")
-			t.Log(s.succeeds("backup", "list"))
+			if out := s.succeeds("backup", "list"); !strings.Contains(out, "\nset-") {
+				t.Errorf("the list has no set:\n%s", out)
+			}
 
 			s.interruptsOnce("backup", "restore", "--at", "latest", "--yes")
 			if out := s.succeeds("backup", "restore", "--at", "latest", "--yes"); !strings.Contains(out, "--again") {
@@ -131,23 +134,6 @@ volumes: {@VOLUMES}
 `)
 }
 
-// instancesOf returns the instances of a service.
-func (s uploadShop) instancesOf(service string) (all []state.Instance) {
-	s.t.Helper()
-	status, err := s.Client.Status(s.ctx)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	for _, svc := range status.Services {
-		for _, i := range svc.Instances {
-			if svc.Name == service {
-				all = append(all, i.Instance)
-			}
-		}
-	}
-	return all
-}
-
 // interruptsOnce runs a command while clients order. Each instance of the shop may start once.
 func (s uploadShop) interruptsOnce(args ...string) {
 	s.t.Helper()
@@ -171,8 +157,8 @@ func (s uploadShop) interruptsOnce(args ...string) {
 func (s uploadShop) directoryOf(service, target string) string {
 	s.t.Helper()
 	const source = `{{range .Mounts}}{{if eq .Destination %q}}{{.Source}}{{end}}{{end}}`
-	all := s.instancesOf(service)
-	at := slices.IndexFunc(all, func(i state.Instance) bool { return i.Phase == state.Ready })
+	all := s.instances()
+	at := slices.IndexFunc(all, func(i api.Instance) bool { return i.Service == service && i.Phase == state.Ready })
 	if at < 0 {
 		s.t.Fatalf("no instance of %s is ready: %+v", service, all)
 	}

@@ -107,7 +107,9 @@ func (k dumpKind) restore(ctx context.Context, c state.Cluster, w *work, cmd *st
 		return nil
 	}
 	w.progress.Enter("commit")
-	if err := AwaitSwapCommit(ctx, k.Cluster, w.task); err != nil {
+	loaded := w.task
+	loaded.InServer = true
+	if err := AwaitSwapCommit(ctx, k.Cluster, loaded); err != nil {
 		return err
 	}
 	cmd.Detail, err = k.swapCopy(ctx, c, w, note)

@@ -22,6 +22,9 @@ func (o *outage) backUpOnAThenMove(dir string) (state.BackupRecord, *Runner) {
 	i.Host = "b"
 	o.c.Instances = o.c.Instances.Put(id, i)
 	o.c.Homes = o.c.Homes.Put("db", state.Home{Service: "db", Host: "b"})
+	b, _ := o.c.Hosts.Get("b")
+	b.Server = "b"
+	o.c.Hosts = o.c.Hosts.Put("b", b)
 	record, _ := o.c.FindBackup(taken.Backup)
 	return record, a
 }

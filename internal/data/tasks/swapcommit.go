@@ -18,6 +18,7 @@ const retryDelay = 2 * time.Second
 // AwaitSwapCommit reports that a task's copy is loaded, and waits until its swap is committed. It waits through
 // a partition. If some hosts cannot record the commit, it returns immediately.
 func AwaitSwapCommit(ctx context.Context, cluster follow.Writable, t state.Task) error {
+	loaded := state.ReportLoaded{Task: t.ID, Service: t.Service, InServer: t.InServer && len(t.Set) > 0}
 	for {
 		c, changed := cluster.Current()
 		now, _ := c.Tasks.Get(t.Service)
@@ -28,7 +29,7 @@ func AwaitSwapCommit(ctx context.Context, cluster follow.Writable, t state.Task)
 			return nil
 		case now.Loaded.IsZero():
 			// After any other error, the outcome shows in the state.
-			if err := cluster.Propose(ctx, state.ReportLoaded{Task: t.ID, Service: t.Service}); errors.Is(err, state.ErrRefused) {
+			if err := cluster.Propose(ctx, loaded); errors.Is(err, state.ErrRefused) {
 				return err
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/decide/imagefiles"
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 	"github.com/supervisord/supervisord/internal/state/statetest"
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -94,5 +95,5 @@ func TestOnlyPublishedVolumesAreRefreshed(t *testing.T) {
 	refreshed("it is stopped with its migration", "web:2[web:1]", served, migrating, func(s *statetest.Scene) { s.WebScale.Rest = &state.Rest{} })
 	refreshed("it has nocopy", "", served, func(s *statetest.Scene) { s.Web.Container.Mounts[0].NoCopy = true })
 	refreshed("the service is a database", "", served, func(s *statetest.Scene) { s.Web.Database = &state.Database{} })
-	refreshed("a host runs an earlier version", "", served, func(s *statetest.Scene) { s.B.Format-- })
+	refreshed("a host runs an earlier version", "", served, func(s *statetest.Scene) { s.B.Format = stateformat.ExactDeploys - 1 })
 }

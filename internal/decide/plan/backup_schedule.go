@@ -221,6 +221,10 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 		s.pend(s.name, "a backup is due and is "+waiting)
 		return false
 	}
+	if line.Owed == 0 && s.Cluster.AwaitsCompleteRestore() {
+		s.pend(s.name, "a backup is due and is waiting for a complete restore, because the stores may be from different moments")
+		return false
+	}
 	if isDue && line.Owed == 0 && s.awaitsOtherStores(at) {
 		return false
 	}
@@ -240,7 +244,7 @@ func (s backupSchedule) beginBackup(line state.BackupLine) bool {
 // setPatience is how long a due backup waits for the other stores that are due, in order to form a set with them.
 const setPatience = 5 * time.Minute
 
-// awaitsOtherStores reports whether another store is due at the same time, and is busy.
+// awaitsOtherStores reports whether another store is due at the same time, and is busy or starting.
 func (s backupSchedule) awaitsOtherStores(due time.Time) bool {
 	isBusy := func(name string) bool {
 		line, _ := s.Cluster.BackupLines.Get(name)
@@ -249,7 +253,10 @@ func (s backupSchedule) awaitsOtherStores(due time.Time) bool {
 		}
 		_, hasTask := s.Cluster.Tasks.Get(name)
 		host := ServingHost(s.Cluster, name)
-		return hasTask || (host != "" && s.backupAwaitsTurn(name, host) != "")
+		if host == "" {
+			return hasTask || !CannotServe(s.Cluster, name, s.Now)
+		}
+		return hasTask || s.backupAwaitsTurn(name, host) != ""
 	}
 	return slices.ContainsFunc(s.Cluster.Spec.Stores(), isBusy) && !s.elapsed(due, setPatience)
 }

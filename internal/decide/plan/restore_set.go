@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -72,9 +73,11 @@ func restoreSets(d *draft) {
 		if !d.Cluster.IsSetLoaded(t) || t.Service != t.Set[0] || t.Committed || !isDue {
 			continue
 		}
-		if t.StopsWriters() {
+		if why := defeatsSet(d, t); why != "" {
+			giveUpSet(d, t, why)
+		} else if t.StopsWriters() {
 			commitSet(d, t)
-		} else if why := delaysSet(d, t); why != "" {
+		} else if why := delaysSet(d.Cluster, t); why != "" {
 			d.pend(t.Service, "the restore is waiting: "+why)
 		} else if d.do(state.StopWriters{Task: t.ID, Service: t.Service}, "its copies are ready") {
 			t, _ = d.Cluster.Tasks.Get(t.Service)
@@ -83,47 +86,63 @@ func restoreSets(d *draft) {
 	}
 }
 
-// delaysSet returns what would prolong the interruption if the writers of a set stopped now, or "".
-func delaysSet(d *draft, t state.Task) string {
+// defeatsSet returns why a store of a loaded set cannot be swapped, or "".
+func defeatsSet(d *draft, t state.Task) string {
 	c := d.Cluster
+	for _, part := range c.PartsOf(t) {
+		_, isDefined := c.Spec.Services[part.Service]
+		if _, isExternal := c.Spec.ExternalDatabase(part.Service); !isDefined && !isExternal {
+			return part.Service + " was removed"
+		}
+		// Stopped writers must not wait, and another attempt can replace a broken server.
+		why := delaysPart(c, part)
+		if why != "" && (t.StopsWriters() || (part.InServer && CannotServe(c, part.Service, d.Now)) || d.elapsed(part.Loaded, loadPatience)) {
+			return why
+		}
+	}
+	return ""
+}
+
+// delaysPart returns why the copy of a store cannot be swapped in now, or "".
+func delaysPart(c state.Cluster, part state.Task) string {
+	if _, isLive := c.LiveHost(part.Host); !isLive {
+		return "host " + part.Host + " is lost"
+	}
+	if part.InServer && ServingHost(c, part.Service) == "" {
+		return "no instance of " + part.Service + " is ready"
+	}
+	return ""
+}
+
+// delaysSet returns what would prolong the interruption if the writers of a set stopped now, or "".
+func delaysSet(c state.Cluster, t state.Task) (why string) {
 	for _, i := range c.WritersOf(t) {
 		if i.Role == state.RoleJob && i.Active() {
 			return i.Name + " is still running" + abortHint(c, i)
 		}
 	}
 	for _, part := range c.PartsOf(t) {
-		if _, isLive := c.LiveHost(part.Host); !isLive {
-			return "host " + part.Host + " is lost"
-		}
-		_, isPoint := state.ParsePoint(part.Backup)
-		needsServer := !isPoint && !c.Spec.BackupOf(part.Service).SwapsStorage() && !CannotServe(c, part.Service, d.Now)
-		if needsServer && ServingHost(c, part.Service) == "" {
-			return "no instance of " + part.Service + " is ready"
-		}
+		why = cmp.Or(why, delaysPart(c, part))
 	}
-	return ""
+	return why
 }
 
-// commitSet commits the swaps once the writers have stopped. If that takes too long, it lets them run on the live data again.
+// giveUpSet lets the writers of a set run on the live data again.
+func giveUpSet(d *draft, t state.Task, why string) {
+	d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why + ", so nothing was changed"}, "its writers must run")
+}
+
+// commitSet commits the swaps once the writers have stopped, unless that takes too long.
 func commitSet(d *draft, t state.Task) {
 	c := d.Cluster
-	giveUp := func(why string) {
-		d.do(state.FinishTask{ID: t.ID, Service: t.Service, Error: why + ", so nothing was changed"}, "its writers must run")
-	}
-	for _, part := range c.PartsOf(t) {
-		if _, isLive := c.LiveHost(part.Host); !isLive {
-			giveUp("host " + part.Host + " is lost")
-			return
-		}
-	}
 	left := c.WritersOf(t)
 	for _, i := range left {
 		s := definitionOf(c, i)
 		if d.elapsed(t.WritersStopped, stopPatience+s.Drain+s.GracePeriod()+state.PreStopTimeout(s)) {
-			giveUp(i.Name + " has not stopped")
+			giveUpSet(d, t, i.Name+" has not stopped")
 			return
 		}
-		if _, defined := c.Spec.Services[i.Service]; !defined && (i.Active() || i.Phase == state.Parked) {
+		if !c.IsWriter(i.Service, t.Set) && (i.Active() || i.Phase == state.Parked) {
 			d.do(state.Drain{ID: i.ID, Why: "it must not write to the restored data"}, "data is restored")
 		}
 	}
@@ -131,7 +150,7 @@ func commitSet(d *draft, t state.Task) {
 		return
 	}
 	if err := d.try(state.CommitSwap{Task: t.ID, Service: t.Service}, "its writers have stopped"); err != nil {
-		giveUp(err.Error())
+		giveUpSet(d, t, err.Error())
 	}
 }
 

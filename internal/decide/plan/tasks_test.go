@@ -33,6 +33,7 @@ func TestTaskHostForBackupAndRestore(t *testing.T) {
 	c := state.New()
 	hosts := state.Table[state.Host]{}
 	for _, h := range []state.Host{{Name: "a"}, {Name: "b"}, {Name: "lost", Lost: epoch}} {
+		h.Format = state.Format
 		hosts = hosts.Put(h.Name, h)
 	}
 	c.Hosts = hosts

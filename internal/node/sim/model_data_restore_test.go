@@ -21,6 +21,7 @@ func (r backupRunner) restoreDump(ctx context.Context, c state.Cluster, t state.
 			return err
 		}
 	}
+	t.InServer = true
 	if err := tasks.AwaitSwapCommit(ctx, r.cluster, t); err != nil {
 		return err
 	}

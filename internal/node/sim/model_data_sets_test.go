@@ -85,7 +85,7 @@ func (d *dataModel) checkOneMoment() {
 // checkSetOrder checks a backup that starts to read files. The caller must hold the lock.
 func (d *dataModel) checkSetOrder(t state.Task) {
 	for _, dump := range d.backups.dumps {
-		// A dump goes on until its host notices that it has ended.
+		// A dump continues until its host notices that it has ended.
 		if now, _ := d.cluster.Tasks.Get(dump.Service); now.ID == dump.ID && dump.Kind == state.TaskBackup && dump.Index() == t.Index() {
 			d.fail("rows-have-files", "%s reads its files during the dump %s", t.ID, dump.ID)
 		}

@@ -105,8 +105,8 @@ func TestRestoreOfOlderSchema(t *testing.T) {
 func TestRestoreAtNamesTheNewestDump(t *testing.T) {
 	t.Parallel()
 	s := newMigratedShop(t)
-	s.runs("backup restore db --at 2001-01-01T00:00:00Z", nil, 1, "db has no intact backup for --at 2001")
-	s.runs("backup restore db --at latest", nil, 1, s.backup+" is a backup of db")
+	s.runs("backup restore db --at 2001-01-01T00:00:00Z", nil, 5, "db has no intact backup for --at 2001")
+	s.runs("backup restore db --at latest", strings.NewReader("no\n"), 1, s.backup+" is a backup of db")
 }
 
 func TestRecoveryAwaitsItsJob(t *testing.T) {

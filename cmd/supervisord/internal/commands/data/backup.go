@@ -97,7 +97,7 @@ With --at and no service, the test covers the project's set.`,
 	return task(&progress.Task{Env: e}, c, func(ctx context.Context, client *api.Client, id string) (api.TaskAnswer, error) {
 		if c.Flags().Changed("at") {
 			var err error
-			if id, err = backupAt(ctx, client, e.Qualify(id), at); err != nil {
+			if id, err = backupAt(ctx, client, e.Qualify(id), at, true); err != nil {
 				return api.TaskAnswer{}, err
 			}
 		}

@@ -78,7 +78,7 @@ func restore(e cli.Env) *cobra.Command {
 		if c.Flags().Changed("at") {
 			if !strings.Contains(name, "/") {
 				var err error
-				if name, err = backupAt(ctx, client, e.Qualify(name), at); err != nil {
+				if name, err = backupAt(ctx, client, e.Qualify(name), at, use.Again); err != nil {
 					return api.TaskAnswer{}, err
 				}
 			}

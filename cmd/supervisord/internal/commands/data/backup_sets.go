@@ -25,8 +25,17 @@ func idUnlessAt(c *cobra.Command, args []string) error {
 	return cli.AtMostOne("ID")(c, args)
 }
 
-// backupAt returns the ID of the set, the backup or the point that --at names. service is empty for the whole project.
-func backupAt(ctx context.Context, client *api.Client, service, at string) (string, error) {
+// choice selects among the backups of a project for --at.
+type choice struct {
+	api.Backups
+	// until is zero for the latest time, and flag is the value of --at.
+	until time.Time
+	flag  string
+}
+
+// backupAt returns the ID of the set, the backup or the point that --at names. service is empty for the whole
+// project. Unless again is set, a repeated restore gets the same ID, even if the schedule has taken a backup since.
+func backupAt(ctx context.Context, client *api.Client, service, at string, again bool) (string, error) {
 	p, err := pointAt(service, at)
 	if err != nil {
 		return "", err
@@ -35,31 +44,95 @@ func backupAt(ctx context.Context, client *api.Client, service, at string) (stri
 	if err != nil {
 		return "", err
 	}
-	isInTime := func(began time.Time) bool { return p.At.IsZero() || !began.After(p.At) }
-	stores := slices.DeleteFunc(slices.Clone(all.Services), func(s api.BackupStatus) bool { return s.Engine == "" })
+	if again {
+		all.JustRestored = nil
+	}
+	c := choice{all, p.At, at}
+	// An external Redis cannot be restored in place.
+	stores := slices.DeleteFunc(slices.Clone(all.Services), func(s api.BackupStatus) bool { return s.Engine == "" || (s.External && s.Engine == "redis") })
 	if service == "" && len(stores) != 1 {
-		if n := slices.IndexFunc(all.Sets, func(s state.BackupSet) bool { return isInTime(s.Began) && !s.Damaged }); n >= 0 {
-			return all.Sets[n].ID, nil
-		}
-		return "", &api.Error{
-			Status: http.StatusNotFound, Message: "no intact set has all stores for --at " + at,
-			Hint: "name a service; for future sets, run supervisord backup now, or give the stores one schedule",
-		}
+		return c.set()
 	} else if service == "" {
 		p.Service = stores[0].Service
 	}
-	if !slices.ContainsFunc(all.Services, func(s api.BackupStatus) bool { return s.Service == p.Service && s.Continuous == nil }) {
+	if !c.isDumped(p.Service) {
 		return p.ID(), nil
 	}
-	for _, b := range all.Backups {
-		if b.Service == p.Service && isInTime(b.Began) && !b.Unavailable() && b.Damaged == "" {
-			return b.ID, nil
-		}
+	if intact := c.intact(p.Service); len(intact) > 0 {
+		return intact[c.newest(intact)].ID, nil
 	}
 	return "", &api.Error{
 		Status: http.StatusNotFound, Message: fmt.Sprintf("%s has no intact backup for --at %s", p.Service, at),
 		Hint: "run supervisord backup list " + p.Service,
 	}
+}
+
+func (c choice) isDumped(service string) bool {
+	return slices.ContainsFunc(c.Services, func(s api.BackupStatus) bool { return s.Service == service && s.Continuous == nil })
+}
+
+func (c choice) isLate(began time.Time) bool { return !c.until.IsZero() && began.After(c.until) }
+
+// intact returns the eligible backups of a service, newest first.
+func (c choice) intact(service string) []api.Backup {
+	return slices.DeleteFunc(slices.Clone(c.Backups.Backups), func(b api.Backup) bool {
+		return b.Service != service || c.isLate(b.Began) || b.Unavailable() || b.Damaged != ""
+	})
+}
+
+// newest returns 0, or the index of a backup that was just restored and has only scheduled successors.
+func (c choice) newest(newestFirst []api.Backup) int {
+	for n, b := range newestFirst {
+		if slices.Contains(c.JustRestored, b.ID) {
+			return n
+		}
+		if b.By != "schedule" {
+			break
+		}
+	}
+	return 0
+}
+
+// set returns the ID of the newest intact set, unless all of its stores have later backups.
+func (c choice) set() (string, error) {
+	const oneSchedule = "for future sets, give the stores one schedule"
+	sets := slices.DeleteFunc(slices.Clone(c.Sets), func(s api.BackupSet) bool { return c.isLate(s.Began) || s.Damaged })
+	if len(sets) == 0 {
+		return "", &api.Error{Status: http.StatusNotFound, Message: "no intact set has all stores for --at " + c.flag, Hint: "name a service; " + oneSchedule}
+	}
+	// One backup stands for each set.
+	byID, leads := map[string]api.Backup{}, make([]api.Backup, len(sets))
+	for _, b := range c.Backups.Backups {
+		byID[b.ID] = b
+	}
+	for n, set := range sets {
+		for _, part := range set.Backups {
+			if b, isRecorded := byID[part.Backup]; isRecorded && !slices.Contains(c.JustRestored, leads[n].ID) {
+				leads[n] = b
+			}
+		}
+	}
+	at := c.newest(leads)
+	if set := sets[at]; !slices.Contains(c.JustRestored, leads[at].ID) && c.isOutdated(set) {
+		return "", &api.Error{
+			Status: http.StatusConflict, Message: fmt.Sprintf("the newest set is from %s, and each store has a later backup", console.Stamp(set.Began)),
+			Hint: "name a service to restore its newest backup, or name " + set.ID + "; " + oneSchedule,
+		}
+	}
+	return sets[at].ID, nil
+}
+
+// isOutdated reports whether each store has a later backup than the one in a set.
+func (c choice) isOutdated(set api.BackupSet) (hasLater bool) {
+	for _, part := range set.Backups {
+		intact := c.intact(part.Service)
+		isLater := len(intact) > 0 && state.BackupIndex(intact[0].ID) > state.BackupIndex(set.ID)
+		if !isLater && c.isDumped(part.Service) {
+			return false
+		}
+		hasLater = hasLater || (isLater && c.isDumped(part.Service))
+	}
+	return hasLater
 }
 
 // setToRestore is backupToRestore for a set.
@@ -78,7 +151,7 @@ func setToRestore(ctx context.Context, client *api.Client, name string) (id, que
 	return "", "", &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("set %q not found or incomplete", name), Hint: "supervisord backup list shows all sets"}
 }
 
-func storesIn(set state.BackupSet) string {
+func storesIn(set api.BackupSet) string {
 	var names []string
 	for _, b := range set.Backups {
 		names = append(names, b.Service)
@@ -86,7 +159,7 @@ func storesIn(set state.BackupSet) string {
 	return strings.Join(names, ", ")
 }
 
-func setRows(all []state.BackupSet, now time.Time) [][]console.Cell {
+func setRows(all []api.BackupSet, now time.Time) [][]console.Cell {
 	rows := [][]console.Cell{console.Cells("SET", "AGE", "SIZE", "SPREAD", "VERIFIED", "STORES")}
 	for _, set := range all {
 		verified := console.Cell{Text: "not yet", As: console.Faint}
