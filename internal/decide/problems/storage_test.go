@@ -46,7 +46,7 @@ func TestMissingStorageHintFitsTheBackup(t *testing.T) {
 	}{
 		"no backup":   {hint: "start without them: " + forget},
 		"dump":        {own: &state.Backup{Engine: "postgres"}, hint: "backup restore store --at latest"},
-		"shared dump": {own: &state.Backup{Engine: "postgres"}, hint: "then restore a backup: " + forget},
+		"other dump":  {own: &state.Backup{Engine: "postgres"}, hint: "then restore a backup: " + forget},
 		"files":       {own: files, hint: "backup restore store --at latest"},
 		"other files": {own: partial, hint: "start without them: " + forget},
 		"shared":      {sharer: files, hint: "backup restore sharer --at latest"},
@@ -56,10 +56,12 @@ func TestMissingStorageHintFitsTheBackup(t *testing.T) {
 		c.Spec.Services["store"] = state.Service{Name: "store", Stateful: true, Container: mounts, Backup: test.own}
 		c.Spec.Services["sharer"] = state.Service{Name: "sharer", Stateful: true, Container: mounts, Backup: test.sharer}
 		if name == "dump" {
+			own := state.Container{Mounts: []state.Mount{{Type: "volume", Source: "uploads", Target: "/var/lib/postgresql/data"}}}
+			c.Spec.Services["store"] = state.Service{Name: "store", Stateful: true, Container: own, Backup: test.own}
 			delete(c.Spec.Services, "sharer")
 		}
 		c.Storage = c.Storage.Put("uploads", state.Storage{
-			Service: "store", Host: "a", Type: "volume", Source: "uploads", Target: "/in", Missing: state.StorageEmpty,
+			Service: "store", Host: "a", Type: "volume", Source: "uploads", Target: c.Spec.Services["store"].Container.Mounts[0].Target, Missing: state.StorageEmpty,
 		})
 		all := problems.Find(v)
 		if !slices.ContainsFunc(all, func(p problems.Problem) bool {
