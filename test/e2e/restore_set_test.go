@@ -24,8 +24,6 @@ type uploadShop struct {
 	orderShop
 	// others are the databases after the first one.
 	others []orderShop
-	// hosts has the host of the first database, and those of the others.
-	hosts []string
 }
 
 // TestRestoreOfSet restores all stores of an application with one command, while clients upload files.
@@ -33,21 +31,12 @@ func TestRestoreOfSet(t *testing.T) {
 	testenv.CI(t)
 	app, engines := buildOrders(t), orderEngines()
 	postgres, mariadb, redis := engines[0], engines[1], engines[2]
-	for _, c := range []struct {
-		name    string
-		engines []orderEngine
-		hosts   []string
-	}{
-		{"postgres/one host", []orderEngine{postgres, redis}, nil},
-		{"postgres/three hosts", []orderEngine{postgres, redis}, []string{"b", "c"}},
-		{"mariadb/one host", []orderEngine{mariadb}, nil},
-		{"mariadb/three hosts", []orderEngine{mariadb}, []string{"b"}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			if c.name != "postgres/one host" {
-				testenv.Full(t)
+	for _, used := range [][]orderEngine{{postgres, redis}, {mariadb}} {
+		t.Run(used[0].name, func(t *testing.T) {
+			if used[0].name != postgres.name {
+				testenv.Release(t)
 			}
-			s := startUploadShop(t, app, c.engines, c.hosts)
+			s := startUploadShop(t, app, used)
 			stop := s.keepOrdering(50 * time.Millisecond)
 			time.Sleep(time.Second)
 			t.Log(s.succeeds("backup", "now"))
@@ -76,21 +65,15 @@ func TestRestoreOfSet(t *testing.T) {
 	}
 }
 
-func startUploadShop(t *testing.T, app string, engines []orderEngine, hosts []string) uploadShop {
+func startUploadShop(t *testing.T, app string, engines []orderEngine) uploadShop {
 	t.Helper()
-	var front *site
-	if hosts != nil {
-		front = startThreeAfter(t, func(*site) {})["a"]
-	} else {
-		binary, image := build(t)
-		front, hosts = newSite(t, binary, "1s"), []string{"a", "a"}
-		front.Flags = []string{"--host", "a"}
-		front.write(image, "    deploy: {replicas: 1}")
-		if err := front.Start(front.ctx); err != nil {
-			t.Fatal(err)
-		}
+	binary, image := build(t)
+	front := newSite(t, binary, "1s")
+	front.write(image, "    deploy: {replicas: 1}")
+	if err := front.Start(front.ctx); err != nil {
+		t.Fatal(err)
 	}
-	s := uploadShop{orderShop: orderShop{site: front, engine: engines[0], app: app, rows: *setRows}, hosts: hosts}
+	s := uploadShop{orderShop: orderShop{site: front, engine: engines[0], app: app, rows: *setRows}}
 	for _, engine := range engines[1:] {
 		s.others = append(s.others, orderShop{site: front, engine: engine})
 	}
@@ -102,23 +85,21 @@ func (s uploadShop) databases() []orderShop { return append([]orderShop{s.orderS
 
 // file returns the compose file of a version.
 func (s uploadShop) file(version int) string {
-	deploy := func(host string) string {
-		return "placement: {constraints: [node.hostname==" + host + "]}, update_config: {monitor: 1s}"
-	}
+	const deploy = "update_config: {monitor: 1s}"
 	backup := fmt.Sprintf("before_deploy: true, verify: never, to: [%s]", filepath.Join(s.Dir, "backups"))
 	file, volumes, order := "services:\n", "uploads: {x-shared: host}", "echo NUMBER >/uploads/NUMBER"
 	var needs, migrations []string
-	for n, db := range s.databases() {
+	for _, db := range s.databases() {
 		add := map[bool]string{false: `"INSERT INTO TABLE VALUES (NUMBER)"`, true: "RPUSH TABLE NUMBER"}[db.engine.name == "redis"]
 		order += " && " + db.script(db.database(), strings.Replace(add, "TABLE", fmt.Sprint("orders", version), 1))
 		migrations = append(migrations, db.script(db.database(), db.engine.migrations[version-1]))
 		needs = append(needs, db.database()+": {condition: service_healthy}")
 		volumes += ", " + db.engine.name + ": {}"
 		file += fmt.Sprintf("  %s: {image: %q, %s, volumes: [\"%s:%s\"], x-backup: {%s}, deploy: {%s}}\n",
-			db.database(), db.engine.image(s.t), db.engine.keys, db.engine.name, db.engine.directory, backup, deploy(s.hosts[n]))
+			db.database(), db.engine.image(s.t), db.engine.keys, db.engine.name, db.engine.directory, backup, deploy)
 	}
 	return file + strings.NewReplacer(
-		"@APP", s.app, "@DEPLOY", deploy("a"), "@BACKUP", backup, "@NEEDS", strings.Join(needs, ", "), "@VOLUMES", volumes,
+		"@APP", s.app, "@DEPLOY", deploy, "@BACKUP", backup, "@NEEDS", strings.Join(needs, ", "), "@VOLUMES", volumes,
 		"@MIGRATE", strconv.Quote(strings.Join(migrations, " && ")), "@ORDER", strconv.Quote(order),
 	).Replace(`  migrate: {image: "@APP", entrypoint: [sh, -c, @MIGRATE], restart: "no", tmpfs: [/data], depends_on: {@NEEDS}, deploy: {@DEPLOY}}
   shop:

@@ -69,7 +69,7 @@ func releaseStages(c catalog, cores int) []stage {
 		simStage("scenarios-release", c.where(named("TestSimGenerated")), 101, 200),
 		simStage("collisions-release", c.where(named("TestSimCollisions")), 1001, eachPair),
 		realStage("maintenance", c, "TestMaintenance", "-hosts.rounds=1"),
-		realStage("recovery", c, "TestRecovery|TestDatabasesInsideFilesRecovery|TestSmallDisks", ""),
+		realStage("recovery", c, "TestRecovery|TestDatabasesInsideFilesRecovery|TestSmallDisks|TestSetAcrossHosts", ""),
 		realStage("requests", c, "TestSessionsAndJobs|TestSleepAcrossHosts", ""),
 		realStage("life-cycle", c, "TestHosts", "", buildDeb),
 		realStage("faults", c, "TestFaults", ""),
