@@ -52,7 +52,7 @@ func TestRestoreWithoutWorkingDatabase(t *testing.T) {
 			if err := s.Start(s.ctx); err != nil {
 				t.Fatal(err)
 			}
-			s.query(engine.migrations[0], "")
+			s.query(engine.migrations[0], "TABLE")
 			s.succeeds("backup", "now", s.database())
 			for _, damage := range fileDamages(engine.name) {
 				s.restoresAfter(damage)
