@@ -173,7 +173,7 @@ services:
       timeout: 3s
       retries: 5
     x-backup:
-      schedule: "30 3 * * *"
+      schedule: "0 3 * * *"   # as for postgres, so that the backups form a set
       timezone: Europe/Berlin
       to: [/var/backups/supervisord, "s3://acme-backups/production"]
       keep: {last: 3, daily: 7}

@@ -218,3 +218,23 @@ func TestDependentsShareTheDowntime(t *testing.T) {
 		t.Errorf("got %+v, %v", d, err)
 	}
 }
+
+func TestNewPasswordInASecretIsDowntimeForClients(t *testing.T) {
+	withPassword := func(spec state.Spec, id string) state.Spec {
+		file := state.Mount{Type: "bind", Source: "/app/redis.conf", Target: "/run/secrets/redis.conf", ReadOnly: true, Copy: state.FileCopy{ID: id}}
+		for _, name := range []string{"web", "db"} {
+			spec = edited(spec, name, func(s *state.Service) {
+				s.Container.Environment = []string{"REDIS_HOST=db"}
+				s.Container.Mounts, s.Hash = append(s.Container.Mounts[:1:1], file), name+id
+			})
+		}
+		spec.Hash = id
+		return spec
+	}
+	c := running(t)
+	c = commit(t, c, state.FinishRollout{Revision: 1}, state.SetSpec{Spec: withPassword(c.Spec, "old"), Base: 1, By: "test"})
+	d, err := Deploy(c, withPassword(c.Spec, "new"), Request{})
+	if err != nil || len(d.Services) != 2 || d.Services[1].Downtime != DowntimeLogin || d.Services[1].Dependency != "db" {
+		t.Errorf("got %+v, %v", d, err)
+	}
+}

@@ -35,6 +35,7 @@ func TestSimSets(t *testing.T) {
 		"power loss during a load":  {[]step{faultDuring("reboot", loading)}, 2},
 		"power loss during a swap":  {[]step{faultDuring("reboot", inSetSwap)}, 2},
 		"full disk":                 {[]step{{action: "fill-disk", during: loading, after: time.Second, lasts: time.Minute}}, 0},
+		"database keeps crashing":   {[]step{{action: "crash-often", service: "db", during: loading, after: time.Second, lasts: time.Minute}}, 0},
 		"canceled":                  {[]step{{action: "cancel", during: loading, after: time.Second}}, 0},
 	} {
 		for _, action := range []string{"restore-set", "rollback-with-data"} {
@@ -53,6 +54,14 @@ func TestSimSets(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestSimSetEndsWithoutItsStore(t *testing.T) {
+	testenv.CI(t)
+	removal := step{action: "deploy", n: 1, edit: composeKeys{"services.files": ""}, during: string(state.TaskRestore), after: time.Second}
+	if o := playFixed(t, disturbedSet("restore-set", removal)); !o.reached["begin_set"] || o.reached[eventReached(state.EventRestored)] {
+		t.Error("a part of the set is restored, or it has not started")
 	}
 }
 
