@@ -36,6 +36,8 @@ func TestRareWorkloads(t *testing.T) {
 		{2, "full_then_polls", "a limit that holds nothing ends", run.isNoWorse},
 		{700027, "", "a delay says nothing once the other requests pause", holdsAtMost(3)},
 		{700310, "", "a delay that stays without heavy requests remains excused", run.isNoWorse},
+		{800636, "", "a delay that is certain to have another cause holds no request", run.isNoWorse},
+		{800199, "", "a delay without heavy requests is excused within seconds", holdsAtMost(12)},
 		{2, "long_lock", "a surge without responses starts no trial", holdsAtMost(0)},
 	} {
 		runs, err := play(t.Context(), luajit, tc.seed, 1, 1, tc.kind)

@@ -36,7 +36,7 @@ type crowdLimit struct {
 	peak     sample
 	peakRate float64
 	// excused is a delay that has another cause, because it did not fall after a cut.
-	// isCertain is set if it stayed with nearly no heavy request left in the instances.
+	// isCertain is set if it stayed although the instances did nearly no heavy work. No request is then held.
 	excused               float64
 	hasExcused, isCertain bool
 }
@@ -145,6 +145,10 @@ func (c *crowd) reviewExcuse(in step) {
 	// clients have left, or if heavy requests that share a CPU take long to end.
 	isPending := others.Answered > rise*others.Arrived || (heavy.Left > heavy.Answered && since < excuseMemory) ||
 		(c.hasExcused && c.level > fall*c.peak.level && float64(c.level) > c.value+in.total.hosts)
+	// Without heavy requests in the instances, there is no backlog of theirs to wait for.
+	isEmpty := float64(c.level) < in.total.hosts+1 && c.clients.leaving == 0
+	hasStayed := c.delay > aim*c.peak.delay
+	hasFailed := (hasStayed && since > 1+float64(c.peak.delay)) || (isEmpty && since > stuck && (hasStayed || since > several))
 	switch {
 	case delay <= aim*c.tolerated() || (delay <= c.tolerated() && c.hasExcused):
 		c.cutAt = 0
@@ -152,9 +156,9 @@ func (c *crowd) reviewExcuse(in step) {
 		c.cutAt, c.peak = in.now, c.sample
 	case since < 1:
 		c.peak.delay, c.peak.level = max(c.peak.delay, c.delay), max(c.peak.level, c.level)
-	case since > 1+float64(c.peak.delay) && c.delay > aim*c.peak.delay && !isPending:
+	case hasFailed && !isPending:
 		c.excused, c.hasExcused, c.cutAt = delay, true, 0
-		c.isCertain = float64(c.level) < in.total.hosts+1 && c.clients.leaving == 0
+		c.isCertain = isEmpty || (delay > excuseFactor*crowdTolerance && heavy.Answered+few*in.total.all().Left < c.peakRate/few)
 	}
 }
 
@@ -166,6 +170,8 @@ func (c *crowd) adjust(total load) {
 	c.peakRate = max(c.peakRate, rate)
 	switch {
 	case c.cutAt > 0:
+	case isExcused && c.isCertain:
+		overtaken = heavy.demand()
 	case isExcused && c.usual == 0:
 		// No heavy request has ended yet, so their throughput adds nothing.
 		overtaken *= 2
