@@ -225,10 +225,14 @@ func TestNewPasswordInASecretIsDowntimeForClients(t *testing.T) {
 		for _, name := range []string{"web", "db"} {
 			spec = edited(spec, name, func(s *state.Service) {
 				s.Container.Environment = []string{"REDIS_HOST=db"}
-				s.Container.Mounts, s.Hash = append(s.Container.Mounts[:1:1], file), name+id
+				s.Container.Mounts = append(s.Container.Mounts[:1:1], file)
 			})
+			s := spec.Services[name]
+			s.Hash = name + id
+			spec.Services[name] = s
 		}
-		spec.Hash = id
+		stored := state.InputFile{Name: "redis.conf", Data: []byte("requirepass " + id), ID: id}
+		spec.Hash, spec.Inputs = id, &state.Inputs{Files: []state.InputFile{stored}}
 		return spec
 	}
 	c := running(t)

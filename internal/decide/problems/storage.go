@@ -70,18 +70,20 @@ func (v View) missingStorageHint(s state.Storage) string {
 	if p, _ := v.Cluster.Pairs.Get(s.Service); p.Switch.Phase == state.SwitchPromoting {
 		return cancelHint(v.Cluster, p)
 	}
-	const restore = "bring the files back, or run supervisord backup restore "
+	restore := func(service string) string {
+		return "bring the files back, or run supervisord backup restore " + service + " --at latest"
+	}
 	spec := v.Cluster.For(s.Service).Spec
 	// The backup may belong to another service that shares the storage.
 	for _, service := range spec.BackedUp() {
 		if slices.ContainsFunc(spec.BackedUpStorage(service), func(m state.Mount) bool { return m.Contains(s.Mount()) }) {
-			return restore + service + " --at latest"
+			return restore(service)
 		}
 	}
 	forget := fmt.Sprintf("supervisord volumes forget %s --host %s", s.Source, s.Host)
 	if b := spec.BackupOf(s.Service); b != nil && !b.SwapsStorage() {
 		if slices.ContainsFunc(plan.ReplaceableStorage(v.Cluster, s.Service), func(m state.Mount) bool { return m.Contains(s.Mount()) }) {
-			return restore + s.Service + " --at latest"
+			return restore(s.Service)
 		}
 		return "bring the files back, or start without them and then restore a backup: " + forget
 	}
