@@ -202,17 +202,39 @@ func TestWeights(t *testing.T) {
 		return []lbconfig.Server{{Instance: "a-1", Address: backend(t, "1")}, {Instance: "a-2", Address: backend(t, "2"), Weight: 3}}
 	}
 	bothWays(t, func(t *testing.T, p *private) {
-		// Requests that are just finishing still count for least_conn.
-		for balance, least := range map[string]int{lbconfig.BalanceLeastConn: 42, lbconfig.BalanceRoundRobin: 54} {
+		for _, balance := range []string{lbconfig.BalanceLeastConn, lbconfig.BalanceRoundRobin} {
 			s := site("a")
 			s.Servers, s.Ingress.Balance = servers(t), balance
 			p.serve(s)
-			// Each of the two workers has its own rotation.
-			if got := p.shares(80, "a.test", nil); got["2"] < least || got["2"] > 66 {
+			if got := p.sharesOnOneConnection(80, "a.test"); got["2"] < 58 || got["2"] > 62 {
 				t.Errorf("%s: shares %v, want a quarter and three", balance, got)
 			}
 		}
 	})
+}
+
+// sharesOnOneConnection is like shares, but each request has ended in nginx before the next one is balanced.
+func (p *private) sharesOnOneConnection(n int, host string) map[string]int {
+	p.Helper()
+	transport, got := &http.Transport{MaxConnsPerHost: 1, ResponseHeaderTimeout: time.Minute}, map[string]int{}
+	defer transport.CloseIdleConnections()
+	for range n {
+		req, err := http.NewRequestWithContext(p.Context(), http.MethodGet, "http://"+p.public, nil)
+		if err != nil {
+			p.Fatal(err)
+		}
+		req.Host = host
+		resp, err := transport.RoundTrip(req)
+		if err != nil {
+			p.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		if err := errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode != http.StatusOK {
+			p.Fatalf("%s: %s: %v", host, resp.Status, err)
+		}
+		got[string(body)]++
+	}
+	return got
 }
 
 // A canary gets its share however busy it is.

@@ -100,6 +100,6 @@ func TestFirstMigrationOfExistingDataIsBackedUpFirst(t *testing.T) {
 	if err != nil || len(all.Backups) == 0 {
 		t.Fatalf("invariant: the migration ran without a backup: %v", err)
 	}
-	s.run("", 0, nil, "backup", "restore", all.Backups[len(all.Backups)-1].ID, "--yes")
+	s.run("", 1, []string{"lacks the active revision's migration"}, "backup", "restore", all.Backups[len(all.Backups)-1].ID, "--yes")
 	s.wantRows("rows", 1)
 }

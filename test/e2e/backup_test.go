@@ -27,7 +27,7 @@ const dbPassword = "correct-horse-battery"
 type vault struct {
 	*site
 	dir, s3 string
-	key     *age.HybridIdentity
+	key     fmt.Stringer
 	bucket  *httptest.Server
 	objects gofakes3.Backend
 }

@@ -25,7 +25,8 @@ import (
 // archived is a site with a PostgreSQL service that is backed up continuously to a bucket.
 type archived struct {
 	*vault
-	network *cutter
+	network   *cutter
+	recipient string
 	// db is the service's name, which is unique because container names are shared.
 	db string
 	// server is the command line of the database, and more holds further services.
@@ -47,7 +48,8 @@ func newArchived(t testing.TB, db string) *archived {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &archived{vault: &vault{s3: bucket.URL, key: key, objects: objects}, network: network, db: db, server: "[postgres]"}
+	v := &vault{s3: bucket.URL, key: key, objects: objects}
+	return &archived{vault: v, recipient: key.Recipient().String(), network: network, db: db, server: "[postgres]"}
 }
 
 // start starts a cluster whose x-backup has the given keys, and waits for its database.
@@ -83,7 +85,7 @@ func (a *archived) configure(keys string) {
 %svolumes: {data: {}, more: {}}
 x-supervisor:
   backup: {s3: {endpoint: %q, credentials_file: %s}, age_identity_file: %s}
-`, a.db, dbtest.PostgresImage(a.t), a.server, dbPassword, a.key.Recipient(), keys, a.more, a.s3, filepath.Join(a.Dir, "s3"), filepath.Join(a.Dir, "age.key"))))
+`, a.db, dbtest.PostgresImage(a.t), a.server, dbPassword, a.recipient, keys, a.more, a.s3, filepath.Join(a.Dir, "s3"), filepath.Join(a.Dir, "age.key"))))
 	if err != nil {
 		a.t.Fatal(err)
 	}

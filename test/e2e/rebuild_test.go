@@ -25,8 +25,9 @@ func TestRebuild(t *testing.T) {
 	d := &depot{vault: &vault{site: s, dir: filepath.Join(laptop, "backups")}}
 	text, err := os.ReadFile(filepath.Join(laptop, "age.key"))
 	d.must(err)
-	d.key, err = age.ParseHybridIdentity(strings.TrimSpace(string(text)))
+	key, err := age.ParseHybridIdentity(strings.TrimSpace(string(text)))
 	d.must(err)
+	d.key = key
 	about := readStored(t, laptop)
 
 	// The application exits unless the first thing that it sees is the restored file.
@@ -37,7 +38,7 @@ func TestRebuild(t *testing.T) {
     volumes: ["files:/data:ro"]
 `
 	project := strings.NewReplacer("image: POSTGRES", "image: "+dbtest.PostgresImage(t), "TOOLS", tools, "DIR/", "", "CONTINUOUS", "continuous: true,",
-		"TARGETS", fmt.Sprintf("to: [%s], encrypt_to: [%s], verify: never", d.dir, d.key.Recipient())).Replace(strings.Replace(storedFile, "services:\n", reader, 1))
+		"TARGETS", fmt.Sprintf("to: [%s], encrypt_to: [%s], verify: never", d.dir, key.Recipient())).Replace(strings.Replace(storedFile, "services:\n", reader, 1))
 	file := filepath.Join(laptop, "docker-compose.prod.yml")
 	d.must(os.WriteFile(file, []byte("name: rebuilt\n"+project), 0o644))
 	d.must(d.Start(d.ctx))

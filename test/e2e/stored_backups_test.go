@@ -66,10 +66,12 @@ func startStored(t *testing.T, s *site, tools string) (d *depot, continuous stri
 	text, err := os.ReadFile(filepath.Join(s.Dir, "age.key"))
 	d = &depot{vault: &vault{site: s, dir: filepath.Join(s.Dir, "backups")}}
 	d.must(err)
-	d.key, err = age.ParseHybridIdentity(strings.TrimSpace(string(text)))
+	//lint:ignore SA1019 The stored backups have a key of this kind.
+	key, err := age.ParseX25519Identity(strings.TrimSpace(string(text)))
 	d.must(err)
+	d.key = key
 	file := strings.NewReplacer("image: POSTGRES", "image: "+dbtest.PostgresImage(t), "TOOLS", tools, "DIR", s.Dir,
-		"TARGETS", fmt.Sprintf("to: [%s], encrypt_to: [%s], verify: never", d.dir, d.key.Recipient())).Replace(storedFile)
+		"TARGETS", fmt.Sprintf("to: [%s], encrypt_to: [%s], verify: never", d.dir, key.Recipient())).Replace(storedFile)
 	d.must(d.WriteCompose(strings.Replace(file, "CONTINUOUS", "", 1)))
 	d.must(d.Start(d.ctx))
 	d.serves(3)
@@ -91,7 +93,8 @@ func TestRecordStoredBackups(t *testing.T) {
 	}
 	tools := toolImage(t)
 	s := newSite(t, releases.Binary(t, *recordBackups), "1s")
-	key, err := age.GenerateHybridIdentity()
+	//lint:ignore SA1019 Earlier releases know no other kind.
+	key, err := age.GenerateX25519Identity()
 	if err = errors.Join(err, os.WriteFile(filepath.Join(s.Dir, "age.key"), []byte(key.String()+"\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -201,7 +201,9 @@ func (w *world) checkExitCode(c state.Cluster, code int) {
 		if policy := c.Spec.Services[cmp.Or(s.SidecarOf(), name)].Autoscale; policy != nil {
 			least = min(least, max(1, policy.Min))
 		}
-		if n := w.count(c, s); n.current < least || (least > 0 && w.serving(c, s) == 0) {
+		// An instance that exits by design may have done so a moment ago.
+		isUnnoticed := variable(s, "EXITS_AFTER") != "" && c.Working(name) >= least
+		if n := w.count(c, s); (n.current < least && !isUnnoticed) || (least > 0 && w.serving(c, s) == 0) {
 			lacking = name
 		}
 		// An instance that crashes may just have started, or may have crashed a moment ago.

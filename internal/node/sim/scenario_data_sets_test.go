@@ -60,7 +60,10 @@ func TestSimSets(t *testing.T) {
 func TestSimSetEndsWithoutItsStore(t *testing.T) {
 	testenv.CI(t)
 	removal := step{action: "deploy", n: 1, edit: composeKeys{"services.files": ""}, during: string(state.TaskRestore), after: time.Second}
-	if o := playFixed(t, disturbedSet("restore-set", removal)); !o.reached["begin_set"] || o.reached[eventReached(state.EventRestored)] {
+	sc := disturbedSet("restore-set", removal)
+	// A deploy that takes a backup waits for the restore.
+	sc.project = sc.project.with(composeKeys{"services.db.x-backup.before_deploy": "false", "services.files.x-backup.before_deploy": "false"})
+	if o := playFixed(t, sc); !o.reached["begin_set"] || o.reached[eventReached(state.EventRestored)] {
 		t.Error("a part of the set is restored, or it has not started")
 	}
 }

@@ -46,7 +46,10 @@ func (w *world) checkWayBack(seen observation, s state.Service) {
 	if target.Name == "" || flawOf(target) != "" || !fitsSchema {
 		return
 	}
-	if share < best-0.1 {
+	// After the swap of a set, the site starts once its database has, and goodShare leaves databases aside.
+	release, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
+	awaitsDatabase := release.WithData && len(c.Spec.Stores()) > 1 && w.downDependency(seen, target) != ""
+	if share < best-0.1 && !awaitsDatabase {
 		w.watch("way-back-keeps-responses", s.Name, swapOutage, detail)
 	}
 	if share > 0 && share < 1 && len(c.Rollout.Restores) == 0 && !w.mustStayPaused(c) && w.downDependency(seen, target) == "" {

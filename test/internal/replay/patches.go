@@ -13,8 +13,8 @@ func patches() []patch {
 		// Hashes are constant, so a map that an earlier run has cached has the same layout.
 		// The seed selects where an iteration starts.
 		after("runtime/rand.go", "func rand() uint64 {", "return replayMix(1)"),
-		{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = replayMix(uint64(i) + 1)"},
-		{"runtime/alg.go", "uintptr(bootstrapRand())", "uintptr(replayMix(uint64(i) + 1))"},
+		{"internal/runtime/maps/runtime_alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
+		{"internal/runtime/maps/runtime_alg.go", "uintptr(bootstrapRand())", "uintptr(uint64(i+1) * 0x9e3779b97f4a7c15)"},
 		{"internal/runtime/maps/table.go", "type Iter struct {", "var ReplayOffset uint64; type Iter struct {"},
 		{"internal/runtime/maps/table.go", "it.entryOffset = rand()", "it.entryOffset = ReplayOffset >> 32"},
 		{"internal/runtime/maps/table.go", "it.dirOffset = rand()", "it.dirOffset = ReplayOffset >> 48"},
