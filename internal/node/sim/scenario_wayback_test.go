@@ -11,7 +11,7 @@ import (
 // This file checks what clients get once a release has failed or an operator goes back. Its invariants are:
 //
 //   - way-back-keeps-responses: no step of a rollback or a pause lowers a site's share of good responses for
-//     longer than a swap.
+//     longer than a swap, and after that of a set, one start.
 //   - way-back-works: a site that fails requests returns to a definition that works, whatever other services do.
 
 const (
@@ -46,11 +46,13 @@ func (w *world) checkWayBack(seen observation, s state.Service) {
 	if target.Name == "" || flawOf(target) != "" || !fitsSchema {
 		return
 	}
-	// After the swap of a set, the site starts once its database has, and goodShare leaves databases aside.
-	release, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision))
-	awaitsDatabase := release.WithData && len(c.Spec.Stores()) > 1 && w.downDependency(seen, target) != ""
+	outage, awaitsDatabase := swapOutage, false
+	if release, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); release.WithData && len(c.Spec.Stores()) > 1 {
+		// After the swap of a set, the site starts once its database has, which goodShare leaves aside.
+		outage, awaitsDatabase = swapOutage+timing(target, "STARTS_IN"), w.downDependency(seen, target) != ""
+	}
 	if share < best-0.1 && !awaitsDatabase {
-		w.watch("way-back-keeps-responses", s.Name, swapOutage, detail)
+		w.watch("way-back-keeps-responses", s.Name, outage, detail)
 	}
 	if share > 0 && share < 1 && len(c.Rollout.Restores) == 0 && !w.mustStayPaused(c) && w.downDependency(seen, target) == "" {
 		w.owe("way-back-works", fmt.Sprint(s.Name, " at ", share), wayBack+timeoutsOf(s), detail)
