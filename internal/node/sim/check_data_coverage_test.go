@@ -8,6 +8,7 @@ func dataUnreached() map[string]string {
 		"too few seeds reach it to rely on, so TestSimDataArchive does":       {"expire_bases", "forget_bases", "report_backups"},
 		"the model has its own archiver, and package pitr tests the real one": {"report_rewind"},
 		"it precedes the first revision, so TestSimRebuild reaches it":        {"begin_rebuild", "finish_rebuild", "pass rebuild"},
+		"too few seeds reach it to rely on, so TestSimSetCollisions does":     {"begin_set", "stop_writers", "pass set restores"},
 		"too few seeds reach it to rely on, so TestSimDataOperations does":    {"acknowledge_drop", "prune_now", "skip_release_backup"},
 	} {
 		for _, name := range names {
