@@ -66,7 +66,6 @@ func startStored(t *testing.T, s *site, tools string) (d *depot, continuous stri
 	text, err := os.ReadFile(filepath.Join(s.Dir, "age.key"))
 	d = &depot{vault: &vault{site: s, dir: filepath.Join(s.Dir, "backups")}}
 	d.must(err)
-	//lint:ignore SA1019 The stored backups have a key of this kind.
 	key, err := age.ParseX25519Identity(strings.TrimSpace(string(text)))
 	d.must(err)
 	d.key = key
