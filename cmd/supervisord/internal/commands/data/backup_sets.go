@@ -17,8 +17,11 @@ import (
 	"github.com/supervisord/supervisord/supervisor/api"
 )
 
-// idUnlessAt requires an ID, which --at makes optional.
+// idUnlessAt requires an ID, which --at makes optional. An empty one, as from an unset variable, must not select the whole project.
 func idUnlessAt(c *cobra.Command, args []string) error {
+	if slices.Contains(args, "") {
+		return cli.Usage(errors.New("the ID is empty"))
+	}
 	if len(args) == 0 && !c.Flags().Changed("at") {
 		return cli.Usage(errors.New("expected ID, or --at latest for the whole project"))
 	}

@@ -1,9 +1,12 @@
 package data
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -38,5 +41,16 @@ func TestLatestSet(t *testing.T) {
 		if id, err := c.set(); !strings.Contains(fmt.Sprint(id, err), tc.want) {
 			t.Errorf("%s: got %q and %v, want %q", tc.name, id, err, tc.want)
 		}
+	}
+}
+
+func TestOnlyAMissingIDSelectsTheProject(t *testing.T) {
+	c := &cobra.Command{}
+	c.Flags().String("at", "", "")
+	if err := errors.Join(c.Flags().Set("at", "latest"), idUnlessAt(c, nil), idUnlessAt(c, []string{"db"})); err != nil {
+		t.Error(err)
+	}
+	if err := idUnlessAt(c, []string{""}); err == nil {
+		t.Error("an empty ID is accepted")
 	}
 }
