@@ -61,14 +61,21 @@ func TestRestoreWithoutWorkingDatabase(t *testing.T) {
 	}
 }
 
+// mountSource returns the directory on the host that an instance mounts at a target.
+func (s *site) mountSource(i state.Instance, target string) string {
+	s.t.Helper()
+	const source = `{{range .Mounts}}{{if eq .Destination %q}}{{.Source}}{{end}}{{end}}`
+	dir, err := rig.Docker(s.ctx, "inspect", "--format", fmt.Sprintf(source, target), i.Container)
+	if err != nil || dir == "" {
+		s.t.Fatalf("find the volume of %s: %v", i.Name, err)
+	}
+	return dir
+}
+
 // restoresAfter damages the files of the database, and follows the advice of status.
 func (s orderShop) restoresAfter(damage fileDamage) {
 	s.t.Helper()
-	const source = `{{range .Mounts}}{{if eq .Destination %q}}{{.Source}}{{end}}{{end}}`
-	dir, err := rig.Docker(s.ctx, "inspect", "--format", fmt.Sprintf(source, s.engine.directory), s.soleInstance(s.database(), state.Ready).Container)
-	if err != nil || dir == "" {
-		s.t.Fatalf("find the volume: %v", err)
-	}
+	dir := s.mountSource(s.soleInstance(s.database(), state.Ready), s.engine.directory)
 	s.succeeds("stop", s.database())
 	script := exec.CommandContext(s.ctx, "sh", "-ec", damage.script)
 	script.Dir = dir

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/supervisord/supervisord/internal/demo/rig"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -137,17 +136,12 @@ func (s uploadShop) interruptsOnce(args ...string) {
 // directoryOf returns the directory of a service's volume on the host.
 func (s uploadShop) directoryOf(service, target string) string {
 	s.t.Helper()
-	const source = `{{range .Mounts}}{{if eq .Destination %q}}{{.Source}}{{end}}{{end}}`
 	all := s.instances()
 	at := slices.IndexFunc(all, func(i api.Instance) bool { return i.Service == service && i.Phase == state.Ready })
 	if at < 0 {
 		s.t.Fatalf("no instance of %s is ready: %+v", service, all)
 	}
-	dir, err := rig.Docker(s.ctx, "inspect", "--format", fmt.Sprintf(source, target), all[at].Container)
-	if err != nil || dir == "" {
-		s.t.Fatalf("find the volume of %s: %v", service, err)
-	}
-	return dir
+	return s.mountSource(all[at].Instance, target)
 }
 
 // destroyStores deletes the contents of every volume, and kills the databases.
