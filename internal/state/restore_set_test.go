@@ -36,7 +36,7 @@ func (s setScript) deploy() {
 	s.commit(state.CreateCluster{ID: "c1"}, host, state.SetSpec{Spec: spec, By: "root"}, state.FinishRollout{Revision: 1})
 }
 
-// backUp starts a backup of both stores, of which those of the given ones succeed.
+// backUp backs up both stores. Only the backups of the given stores succeed.
 func (s setScript) backUp(succeeding ...string) {
 	s.commit(state.BeginSet{Service: "db", Tasks: []state.BeginTask{
 		{Kind: state.TaskBackup, Service: "cache", Host: "a"}, {Kind: state.TaskBackup, Service: "db", Host: "a"},

@@ -11,7 +11,7 @@ import (
 // This file checks what clients get once a release has failed or an operator goes back. Its invariants are:
 //
 //   - way-back-keeps-responses: no step of a rollback or a pause lowers a site's share of good responses for
-//     longer than a swap, and after that of a set, one start.
+//     longer than a swap. A set's swap also includes one start of the site.
 //   - way-back-works: a site that fails requests returns to a definition that works, whatever other services do.
 
 const (
