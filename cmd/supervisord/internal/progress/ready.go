@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,12 +30,13 @@ func (w *Task) RegisterReadyTimeout(c *cobra.Command) {
 }
 
 // AwaitRestored waits until the services whose data a restore has replaced are ready.
-func (w *Task) AwaitRestored(ctx context.Context, client *api.Client, services []string) error {
+func (w *Task) AwaitRestored(ctx context.Context, client *api.Client, end api.TaskAnswer) error {
+	services := end.Restored
 	errs, running := make([]error, len(services)), make([]bool, len(services))
 	since := time.Now()
 	var waits sync.WaitGroup
 	for n, service := range services {
-		waits.Go(func() { running[n], errs[n] = w.AwaitReady(ctx, client, service, since) })
+		waits.Go(func() { running[n], errs[n] = w.awaitReady(ctx, client, service, since, end.Task.Began) })
 	}
 	waits.Wait()
 	for n, service := range services {
@@ -48,6 +50,13 @@ func (w *Task) AwaitRestored(ctx context.Context, client *api.Client, services [
 // AwaitReady waits until a service whose data was restored at since has a healthy instance.
 // running is false if it needs none, because it is stopped or a job.
 func (w *Task) AwaitReady(ctx context.Context, client *api.Client, service string, since time.Time) (running bool, err error) {
+	return w.awaitReady(ctx, client, service, since, time.Time{})
+}
+
+// awaitReady is AwaitReady for a restore that started at began, in cluster time. An instance that has been ready since
+// before then has swapped the data itself, so it need not stay ready for steadyFor.
+func (w *Task) awaitReady(ctx context.Context, client *api.Client, service string, since, began time.Time) (running bool, err error) {
+	uninterrupted := func(i api.Instance) bool { return i.Serving && i.PhaseAt.Before(began) }
 	timeout := cmp.Or(w.ReadyTimeout, defaultReadyTimeout)
 	for unready := time.Now(); ; {
 		s, err := client.Service(ctx, service)
@@ -64,7 +73,7 @@ func (w *Task) AwaitReady(ctx context.Context, client *api.Client, service strin
 		}
 		ready := err == nil && s.Phases.Ready > s.Unhealthy
 		switch {
-		case ready && time.Since(unready) >= steadyFor:
+		case ready && (time.Since(unready) >= steadyFor || slices.ContainsFunc(s.Instances, uninterrupted)):
 			return true, nil
 		case ready:
 		case time.Since(since) < timeout:

@@ -41,6 +41,18 @@ func TestAwaitReady(t *testing.T) {
 	}
 }
 
+func TestOnlyARestartedInstanceMustStayReady(t *testing.T) {
+	const ready = `{"desired": 1, "phases": {"ready": 1}, "instances": [{"serving": true, "phase_at": %q}]}`
+	end := api.TaskAnswer{Restored: []string{"db"}}
+	end.Task.Began = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
+	for readyAt, want := range map[string]string{"2027-01-01T11:00:00Z": "<nil>", "2027-01-01T12:00:01Z": "has exited"} {
+		client := clientOf(t, fmt.Sprintf(ready, readyAt), `{"desired": 1, "exited": true}`)
+		if err := (&Task{JSON: true}).AwaitRestored(t.Context(), client, end); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("ready at %s: got %v, want %s", readyAt, err, want)
+		}
+	}
+}
+
 // clientOf returns a client of the project pr-1, whose daemon sends the responses in turn and repeats the last one.
 func clientOf(t *testing.T, responses ...string) *api.Client {
 	var served atomic.Int64

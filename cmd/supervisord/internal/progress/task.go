@@ -48,7 +48,7 @@ func (w *Task) Follow(ctx context.Context, client *api.Client, begun api.TaskAns
 	if err := w.checkMigrations(end.Result.Missing); err != nil {
 		return err
 	}
-	if err := w.AwaitRestored(ctx, client, end.Restored); err != nil || len(end.Restored) == 0 {
+	if err := w.AwaitRestored(ctx, client, end); err != nil || len(end.Restored) == 0 {
 		return err
 	}
 	return w.awaitJobs(ctx, client, end.Result.Jobs)
