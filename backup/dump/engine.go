@@ -89,8 +89,8 @@ type Options struct {
 	// LowPriority runs the tools at low priority.
 	LowPriority bool
 	// Cores is the host's core count; 0 means 1. A dump of a large database
-	// reads tables in parallel on half of the cores, and a restore builds
-	// indexes on all of them.
+	// reads tables in parallel on half of the cores, and a restore uses all
+	// of them.
 	Cores int
 	// Large is the minimum size in bytes of a large database. The default is 1
 	// GiB.
@@ -126,8 +126,10 @@ var ErrUnknownEngine = errors.New("unknown database engine")
 var variablePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // New returns the Engine selected by o.
-func New(o Options, at Execer) (Engine, error) {
-	d, err := newDriver(o, at)
+func New(o Options, at Execer) (Engine, error) { return newWatched(o, at, make(sharedShell, 1)) }
+
+func newWatched(o Options, at Execer, shell sharedShell) (Engine, error) {
+	d, err := newDriver(o, at, shell)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +145,8 @@ type driver interface {
 	working(ctx context.Context, probe tools) bool
 }
 
-func newDriver(o Options, at Execer) (driver, error) {
+// newDriver returns the driver selected by o. The caller must close shell, which may be nil.
+func newDriver(o Options, at Execer, shell sharedShell) (driver, error) {
 	if o.PasswordVariable != "" && !variablePattern.MatchString(o.PasswordVariable) {
 		return nil, fmt.Errorf("invalid environment variable name %q", o.PasswordVariable)
 	}
@@ -151,7 +154,7 @@ func newDriver(o Options, at Execer) (driver, error) {
 	if o.Port == map[string]int{"postgres": 5432, "redis": 6379}[o.Engine] {
 		o.Port = 0
 	}
-	t := tools{Options: o, at: at, moved: new(atomic.Int64), overTCP: new(atomic.Bool)}
+	t := tools{Options: o, at: at, moved: new(atomic.Int64), overTCP: new(atomic.Bool), shell: shell}
 	switch o.Engine {
 	case "postgres":
 		return &postgres{tools: t}, nil

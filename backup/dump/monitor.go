@@ -103,7 +103,7 @@ type activity interface {
 // NewMonitor returns a Monitor for a server. Its commands run until the context
 // is done or Close is called. It is not safe for concurrent use.
 func NewMonitor(ctx context.Context, o Options, at Execer) (*Monitor, error) {
-	e, err := newDriver(o, at)
+	e, err := newDriver(o, at, nil)
 	if err != nil {
 		return nil, err
 	}

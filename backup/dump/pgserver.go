@@ -13,7 +13,7 @@ type PostgresServer struct{ p *postgres }
 // NewPostgresServer returns the server that at runs commands next to. It ignores o.Engine.
 func NewPostgresServer(o Options, at Execer) (PostgresServer, error) {
 	o.Engine = "postgres"
-	d, err := newDriver(o, at)
+	d, err := newDriver(o, at, nil)
 	if err != nil {
 		return PostgresServer{}, err
 	}

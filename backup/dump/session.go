@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/base/ctxtime"
 )
 
 // session is a database client that stays connected, so that all its queries
@@ -110,6 +112,15 @@ func decode[T any](lines []string) ([]T, error) {
 	return all, nil
 }
 
+func (s *session) exited() bool {
+	select {
+	case <-s.done:
+		return true
+	default:
+		return false
+	}
+}
+
 // close closes the client's input and waits for it to exit. It is idempotent.
 func (s *session) close() {
 	s.closed.Do(func() {
@@ -131,24 +142,27 @@ func (s *session) abort() {
 type typed struct {
 	text chan string
 	rest string
+	// idle counts the empty lines since the last text.
+	idle int
 }
 
-// keepaliveInterval is the interval at which an idle session is sent an empty line. The
-// goroutine copying the input detects that the client has exited only when it
-// writes.
-const keepaliveInterval = time.Second
+// keepaliveDelay returns the delay before the nth empty line that an idle client is sent. The goroutine
+// copying the input detects that the client has exited only when it writes, and most clients that fail do so
+// just after a statement.
+func keepaliveDelay(n int) time.Duration { return ctxtime.Backoff(n, 20*time.Millisecond, time.Second) }
 
 // Read implements io.Reader.
 func (t *typed) Read(p []byte) (int, error) {
 	if t.rest == "" {
-		wait := time.NewTimer(keepaliveInterval)
+		t.idle++
+		wait := time.NewTimer(keepaliveDelay(t.idle))
 		defer wait.Stop()
 		select {
 		case text, ok := <-t.text:
 			if !ok {
 				return 0, io.EOF
 			}
-			t.rest = text
+			t.rest, t.idle = text, 0
 		case <-wait.C:
 			t.rest = "\n"
 		}

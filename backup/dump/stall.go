@@ -70,12 +70,14 @@ func (w watched) Drop(ctx context.Context, into string) error {
 // step runs f and cancels it if it stalls.
 func (w watched) step(ctx context.Context, doing string, f func(context.Context) error) error {
 	t := w.driver.base()
+	defer t.shell.close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watchdog sync.WaitGroup
 	defer watchdog.Wait()
 	defer cancel(nil)
-	// The probe has its own counter, so that its queries are not taken for progress.
+	// The probe has its own counter and processes, so that its queries are not taken for progress.
 	probe := t
+	probe.shell = nil
 	probe.moved = new(atomic.Int64)
 	watchdog.Go(func() {
 		if stalls(ctx, t.Stall, t.moved, func(ctx context.Context) bool { return w.driver.working(ctx, probe) }) {

@@ -85,7 +85,7 @@ func TestASlowStepIsNotAStall(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e, err := New(Options{Engine: "postgres"}, exec)
+				e, err := NewUnshared(Options{Engine: "postgres"}, exec)
 				if err == nil {
 					err = e.Ready(t.Context())
 				}

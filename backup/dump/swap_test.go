@@ -145,7 +145,7 @@ func (d *dying) Exec(ctx context.Context, c dump.Command) (int, error) {
 
 func (s shop) interrupt(t *testing.T, b taken, into, after string) {
 	t.Helper()
-	e, err := dump.New(dump.Options{Engine: s.name}, &dying{Env: s.db.Env, after: after})
+	e, err := dump.NewUnshared(dump.Options{Engine: s.name}, &dying{Env: s.db.Env, after: after})
 	must(t, err)
 	if _, err := e.Swap(t.Context(), into, b.content); !errors.Is(err, dump.ErrSwapUnfinished) || !errors.Is(err, errDied) {
 		t.Fatalf("a swap that was interrupted after %q returned %v", after, err)

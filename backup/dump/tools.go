@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -26,6 +27,7 @@ type tools struct {
 	moved *atomic.Int64
 	// overTCP is set once PostgreSQL has rejected a login on its socket.
 	overTCP *atomic.Bool
+	shell   sharedShell
 }
 
 func (t tools) base() tools { return t }
@@ -48,17 +50,24 @@ func (t tools) run(ctx context.Context, script string, stdin io.Reader, stdout i
 	if stdout != nil {
 		stdout = countingWriter{stdout, t.moved}
 	}
-	code, err := t.at.Exec(ctx, Command{
-		Argv: append([]string{"sh", "-c", script, "sh"}, args...), Env: t.env(), Stdin: stdin, Stdout: stdout, Stderr: &stderr,
-	})
+	code, err := t.at.Exec(ctx, Command{Argv: argvOf(script, args), Env: t.env(), Stdin: stdin, Stdout: stdout, Stderr: &stderr})
 	t.moved.Add(1)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case code != 0:
-		return &ToolError{code, text.Tail(strings.TrimSpace(stderr.String()), maxStderr)}
 	}
-	return nil
+	return exitError(code, stderr.String())
+}
+
+func argvOf(script string, args []string) []string {
+	return append([]string{"sh", "-c", script, "sh"}, args...)
+}
+
+// exitError returns the error of a script that has exited, or nil if it has succeeded.
+func exitError(code int, stderr string) error {
+	if code == 0 {
+		return nil
+	}
+	return &ToolError{code, text.Tail(strings.TrimSpace(stderr), maxStderr)}
 }
 
 // env returns the variables that pass the options to a script.
@@ -102,6 +111,9 @@ func (a *answer) Write(p []byte) (int, error) {
 
 // ask runs a script with SQL or empty input and returns its output.
 func (t tools) ask(ctx context.Context, script, stdin string, args ...string) (string, error) {
+	if t.shell.accepts(stdin, slices.Concat(t.env(), argvOf(script, args))...) {
+		return t.shell.ask(ctx, t, script, stdin, args)
+	}
 	var out answer
 	err := t.run(ctx, script, strings.NewReader(stdin), &out, args...)
 	return strings.TrimSpace(out.String()), err
