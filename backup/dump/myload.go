@@ -132,7 +132,7 @@ func (l *myLoading) loadOne(ctx context.Context, dump io.Reader, facts myDatabas
 	if l.m.swaps(l.into) {
 		text.parent = l.parent
 	}
-	if err := l.m.run(ctx, myLoad, io.MultiReader(strings.NewReader(l.m.preamble), text), nil, move.Loaded); err != nil {
+	if err := l.m.loadParallel(ctx, text, move.Loaded); err != nil {
 		return fmt.Errorf("load database %s: %w", move.Loaded, err)
 	}
 	move.Events = text.events

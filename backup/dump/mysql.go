@@ -56,9 +56,6 @@ const myLogin = ` ${SVD_LOGIN:+"--defaults-extra-file=$SVD_LOGIN"} ${SVD_HOST:+-
 // client runs none of its own commands except DELIMITER.
 const myAsk = myEnv + `exec $client` + myLogin + `--batch --quick --raw --unbuffered --skip-column-names --binary-mode --default-character-set=utf8mb4 ${1:+--database="$1"}`
 
-// myLoad loads a dump into database $1, in the same mode as myAsk.
-const myLoad = myEnv + `exec $client` + myLogin + `--batch --binary-mode --default-character-set=utf8mb4 --database="$1"`
-
 // myMain prints the database name from the environment.
 const myMain = myEnv + `printf %s "$main"`
 
