@@ -57,12 +57,15 @@ func (m memory) budget(server int64) int64 { return min(m.limit-server, m.availa
 
 const pgMemorySettings = `SELECT json_build_object('version', current_setting('server_version_num')::int,
 	'buffers', (SELECT setting::bigint * current_setting('block_size')::int FROM pg_settings WHERE name = 'shared_buffers'),
+	'connections', (SELECT least(current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+		- (SELECT count(datid) FROM pg_stat_activity), nullif(rolconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE usename = rolname))
+		FROM pg_roles WHERE rolname = session_user),
 	'build', (SELECT setting::bigint * 1024 FROM pg_settings WHERE name = 'maintenance_work_mem'));`
 
-// pgMemory is the result of pgMemorySettings. Sizes are in bytes.
-type pgMemory struct{ Version, Buffers, Build int64 }
+// pgMemory is the result of pgMemorySettings. Sizes are in bytes. Connections counts those that the account may still open.
+type pgMemory struct{ Version, Buffers, Build, Connections int64 }
 
-// limitLoad returns the tools for a load, and the number of indexes to build concurrently.
+// limitLoad returns the tools for a load, and the number of indexes to build or tables to analyze concurrently.
 func (p *postgres) limitLoad(ctx context.Context) (t tools, jobs int, err error) {
 	out, err := p.global(ctx, pgMemorySettings)
 	if err != nil {
@@ -77,7 +80,8 @@ func (p *postgres) limitLoad(ctx context.Context) (t tools, jobs int, err error)
 		return t, 0, err
 	}
 	t = p.tools
-	t.pgOptions, jobs = settings[0].within(m, p.loadJobs())
+	// Half of the free connections are left to the application.
+	t.pgOptions, jobs = settings[0].within(m, min(p.loadJobs(), int(settings[0].Connections/2)))
 	return t, jobs, nil
 }
 

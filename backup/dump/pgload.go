@@ -104,7 +104,7 @@ func (p *postgres) loadBundle(ctx context.Context, head *bufio.Reader, c backup.
 		if err != nil {
 			return l.notes, err
 		}
-		err = p.complete(ctx, l.into[name], p.loaded[l.into[name]])
+		err = p.complete(ctx, l.into[name], p.loaded[l.into[name]], l.jobs)
 	}
 	return l.notes, err
 }
@@ -210,14 +210,14 @@ func (p *postgres) replace(ctx context.Context, name string) error {
 
 // complete applies the properties that pg_dump does not include to a loaded
 // database.
-func (p *postgres) complete(ctx context.Context, into string, facts pgDatabase) error {
+func (p *postgres) complete(ctx context.Context, into string, facts pgDatabase, jobs int) error {
 	if err := p.finishExtensions(ctx, into, facts.Extensions); err != nil {
 		return err
 	}
 	if _, err := p.maintain(ctx, into, facts.properties(into)); err != nil {
 		return fmt.Errorf("set the owner, grants and settings of database %s: %w", into, err)
 	}
-	if _, err := p.sql(ctx, into, "ANALYZE"); err != nil {
+	if err := p.analyze(ctx, into, jobs); err != nil {
 		return fmt.Errorf("analyze database %s: %w", into, err)
 	}
 	return nil
