@@ -17,7 +17,18 @@ type redis struct{ tools }
 
 func (*redis) Extension() string { return ".rdb" }
 
-const redisDump = redisEnv + guard + `guard $client --rdb -`
+// redisDump prints a snapshot. By default, the server first waits five seconds for more replicas, so the script
+// turns that wait off until it exits. A server that denies CONFIG still waits.
+const redisDump = redisEnv + guard + `
+set -- $($client CONFIG GET repl-diskless-sync-delay 2>/dev/null </dev/null)
+delay=${2:-}
+set_delay() { $client CONFIG SET repl-diskless-sync-delay "$1" >/dev/null 2>&1 </dev/null; }
+case $delay in ''|0|*[!0-9]*) ;; *)
+	trap 'set_delay "$delay"' EXIT
+	trap 'exit 1' HUP INT TERM PIPE
+	set_delay 0;;
+esac
+guard $client --rdb -`
 
 // redisAsk sends one command to the live server.
 const redisAsk = redisEnv + `

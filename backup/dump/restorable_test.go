@@ -389,6 +389,16 @@ func (w writing) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
+func TestRedisDumpDoesNotWaitForOtherReplicas(t *testing.T) {
+	t.Parallel()
+	db := dbtest.RedisWith(t, "--repl-diskless-sync-delay", "3600")
+	take(t, engineWith(t, dump.Options{Engine: "redis", Stall: time.Minute}, db, db.Env...))
+	same(t, "the setting", "repl-diskless-sync-delay\n3600", redisCLI(db, "CONFIG", "GET", "repl-diskless-sync-delay"))
+
+	db = dbtest.RedisWith(t, "--repl-diskless-sync-delay", "1", "--rename-command", "CONFIG", "")
+	take(t, engineOf(t, "redis", db))
+}
+
 func TestRedisThatIsWrittenToDuringTheDump(t *testing.T) {
 	t.Parallel()
 	db := dbtest.RedisWith(t, "--repl-diskless-sync-delay", "0")
