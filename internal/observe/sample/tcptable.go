@@ -8,11 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -36,40 +34,6 @@ type tableSocket struct {
 	// received is the receive queue: bytes, or pending connections for a
 	// listening socket.
 	received int
-}
-
-// Listening returns the sorted non-loopback TCP ports on which a process's
-// container listens.
-func Listening(pid int) ([]int, error) {
-	if pid == 0 {
-		return nil, errors.New("it is not running")
-	}
-	return listening(filepath.Join("/proc", strconv.Itoa(pid)))
-}
-
-func listening(proc string) ([]int, error) {
-	ports := map[int]bool{}
-	err := scanTables(proc, listens, func(s tableSocket) {
-		if !s.local.Addr().Unmap().IsLoopback() {
-			ports[int(s.local.Port())] = true
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	return slices.Sorted(maps.Keys(ports)), nil
-}
-
-// ListensOnlyOnLoopback reports whether a process's container listens on a port, and only at loopback addresses.
-func ListensOnlyOnLoopback(pid, port int) (bool, error) {
-	var local, other bool
-	err := scanTables(filepath.Join("/proc", strconv.Itoa(pid)), listens, func(s tableSocket) {
-		if int(s.local.Port()) == port {
-			isLocal := s.local.Addr().Unmap().IsLoopback()
-			local, other = local || isLocal, other || !isLocal
-		}
-	})
-	return local && !other, err
 }
 
 // scanTables calls f for each socket in a state, or in one of several separated by spaces.

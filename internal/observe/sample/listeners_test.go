@@ -1,0 +1,55 @@
+package sample
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
+)
+
+func TestListenersScanOnlyAfterAChange(t *testing.T) {
+	proc, start := t.TempDir(), time.Now()
+	var l Listeners
+	for _, step := range []struct {
+		name string
+		at   time.Duration
+		// The container has Docker's DNS server too.
+		listens              []int
+		connected, inTransit int
+		want                 []int
+	}{
+		{name: "it is connecting to its database", inTransit: 1},
+		{name: "it listens instead", at: time.Second, listens: []int{80}, want: []int{80}},
+		{name: "a young container changes its port", at: 2 * time.Second, listens: []int{81}, want: []int{81}},
+		{name: "an hour later", at: time.Hour, listens: []int{81}, inTransit: 1, want: []int{81}},
+		{name: "a new port hides behind a closed connection", at: time.Hour, listens: []int{81, 90}, want: []int{81, 90}},
+		{name: "a port closes", at: time.Hour, listens: []int{90}, want: []int{90}},
+		{name: "connections cause no scan", at: time.Hour + time.Second, listens: []int{91}, connected: 7, want: []int{90}},
+		{name: "the scan expires", at: time.Hour + longestListed, listens: []int{91}, connected: 7, want: []int{91}},
+	} {
+		table := "header\n"
+		for _, port := range step.listens {
+			table += fmt.Sprintf("0: 00000000000000000000000000000000:%04X 00000000000000000000000000000000:0000 0A 00000000:00000000\n", port)
+		}
+		testenv.WriteFiles(t, proc, map[string]string{
+			"net/tcp":       "header\n0: 0B00007F:9C41 00000000:0000 0A 00000000:00000000\n",
+			"net/tcp6":      table,
+			"net/sockstat":  fmt.Sprintf("sockets: used 36\nTCP: inuse %d orphan 0 tw 5 alloc 4 mem 46\nUDP: inuse 1 mem 0\n", 1+step.inTransit),
+			"net/sockstat6": fmt.Sprintf("TCP6: inuse %d\nUDP6: inuse 0\n", len(step.listens)+step.connected),
+			"net/snmp": "Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens AttemptFails EstabResets CurrEstab InSegs\n" +
+				fmt.Sprintf("Tcp: 1 200 120000 -1 26089 14523 1247 914 %d 1237399\n", step.connected),
+		})
+		if got, err := l.ports(proc, start.Add(step.at)); err != nil || !slices.Equal(got, step.want) {
+			t.Errorf("%s: got %v, %v, want %v", step.name, got, err, step.want)
+		}
+	}
+	if err := os.RemoveAll(proc); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := l.ports(proc, start.Add(time.Hour+longestListed)); err == nil {
+		t.Errorf("a container that has exited listens on %v", got)
+	}
+}
