@@ -13,8 +13,8 @@ import (
 	"github.com/supervisord/supervisord/lbconfig"
 )
 
-// AssetGrace is how long the last instances of a definition still serve assets after they
-// start to drain, for the pages that they have just served. A shorter drain time limits it.
+// AssetGrace is how long the last instances of a definition still serve assets after they have
+// stopped getting requests for pages. A shorter drain time limits it.
 const AssetGrace = 2 * time.Second
 
 // leavers holds the draining instances that this host's nginx still requests assets from,
@@ -25,6 +25,8 @@ type leaver struct {
 	until time.Time
 	// index is the Raft log index at which the drain started.
 	index uint64
+	// inReserve is set while the instance keeps running anyway. Its grace passes meanwhile.
+	inReserve bool
 }
 
 // update returns cfg with its leaving servers, and the leavers among them.
@@ -34,7 +36,10 @@ type leaver struct {
 // the daemon.
 func (was leavers) update(c state.Cluster, applied, cfg lbconfig.Config, now time.Time) (lbconfig.Config, leavers) {
 	draining := map[string]state.Instance{}
+	// ailing is the set of services whose reserve may be serving pages.
+	ailing := map[string]bool{}
 	for i := range c.Instances.Values() {
+		ailing[i.Service] = ailing[i.Service] || i.Unhealthy != "" || i.Avoided != "" || i.Phase == state.Failed
 		if i.Phase == state.Draining && i.Role.Routed() && i.Unhealthy == "" {
 			draining[i.Name] = i
 		}
@@ -49,10 +54,14 @@ func (was leavers) update(c state.Cluster, applied, cfg lbconfig.Config, now tim
 	is := leavers{}
 	cfg.Sites = slices.Clone(cfg.Sites)
 	for n, site := range cfg.Sites {
+		afterGrace := func() time.Time { return now.Add(min(AssetGrace, DrainTime(c, site.Service))) }
 		for _, server := range site.Reserve {
-			// A reserve may serve a page at any time. Its grace starts with its drain.
-			if needsAssetsOf(site, server) {
-				cfg.Sites[n].Leaving = append(cfg.Sites[n].Leaving, server)
+			if !needsAssetsOf(site, server) {
+				continue
+			}
+			cfg.Sites[n].Leaving = append(cfg.Sites[n].Leaving, server)
+			if i, ok := draining[server.Instance]; ok && !ailing[site.Service] {
+				is[i.ID] = leaver{until: cmp.Or(was[i.ID].until, afterGrace()), inReserve: true}
 			}
 		}
 		for _, server := range routed[site.Service] {
@@ -60,9 +69,8 @@ func (was leavers) update(c state.Cluster, applied, cfg lbconfig.Config, now tim
 			if !ok || i.Reserve || i.Address != server.Address || !needsAssetsOf(site, server) {
 				continue
 			}
-			until := cmp.Or(was[i.ID].until, now.Add(min(AssetGrace, DrainTime(c, site.Service))))
-			if now.Before(until) {
-				is[i.ID] = leaver{until, i.PhaseIndex}
+			if until := cmp.Or(was[i.ID].until, afterGrace()); now.Before(until) {
+				is[i.ID] = leaver{until: until, index: i.PhaseIndex}
 				cfg.Sites[n].Leaving = append(cfg.Sites[n].Leaving, server)
 			}
 		}
@@ -83,7 +91,9 @@ func needsAssetsOf(site lbconfig.Site, server lbconfig.Server) bool {
 // the start of a drain would allow the instance to be stopped.
 func (all leavers) confirmable(index uint64) uint64 {
 	for _, l := range all {
-		index = min(index, l.index-1)
+		if !l.inReserve {
+			index = min(index, l.index-1)
+		}
 	}
 	return index
 }
@@ -91,7 +101,9 @@ func (all leavers) confirmable(index uint64) uint64 {
 // wait returns the time until the first leaver expires, or limit if that is shorter.
 func (all leavers) wait(limit time.Duration) time.Duration {
 	for _, l := range all {
-		limit = min(limit, max(time.Millisecond, time.Until(l.until)))
+		if !l.inReserve {
+			limit = min(limit, max(time.Millisecond, time.Until(l.until)))
+		}
 	}
 	return limit
 }
