@@ -92,6 +92,7 @@ func BenchmarkAutoscalers(b *testing.B) {
 	b.Run("true-pace", truePace)
 	b.Run("runtimes", runtimes)
 	b.Run("day", runtimesDay)
+	b.Run("sixfold", runtimesStep)
 	loads := autoscaletest.Loads(1)[:1]
 	if dir := os.Getenv("SUPERVISORD_TRACES"); dir != "" {
 		recorded, err := autoscaletest.ReadLoads(dir)

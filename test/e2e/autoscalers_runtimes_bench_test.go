@@ -27,7 +27,7 @@ var benchRounds = flag.Int("autoscalers.rounds", 3, "the most runs in which HPA'
 // runtimesDatabase is the service that the applications query.
 const runtimesDatabase = `  runtimes-db:
     image: %s
-    command: [postgres, -c, fsync=off, -c, max_connections=250]
+    command: [postgres, -c, fsync=off, -c, max_connections=400]
     environment: {POSTGRES_HOST_AUTH_METHOD: trust, POSTGRES_PASSWORD: unused}
     volumes: ["%s/init.sql:/docker-entrypoint-initdb.d/init.sql:ro"]
     healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 5s, retries: 20}
