@@ -39,6 +39,9 @@ type run struct {
 	Cause   string
 	// LongestWait is the longest time for which nginx held a request, in seconds.
 	LongestWait float64 `json:"longest_wait"`
+	// Late counts the responses that took over half a second, and PlainLate those of the twin.
+	Late      int
+	PlainLate int `json:"plain_late"`
 	// Completed has the responses in each second of the event.
 	Completed []float64
 }

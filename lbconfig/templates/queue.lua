@@ -104,6 +104,20 @@ local function emptiest(site, s, most)
     return s
 end
 
+-- room_of is overload.room, but the backlog in one instance does not keep an added instance from getting its part.
+local function room_of(site)
+    local room, heavy_room, most = overload.room(site)
+    if site.binds or most == math.huge then
+        return room, heavy_room, most
+    end
+    local excess, spare = 0, 0
+    for _, s in ipairs(site.members) do
+        local depth = overload.depth(s)
+        excess, spare = excess + math.max(0, depth - most), spare + math.max(0, share_of(site, s) * most - depth)
+    end
+    return math.max(room, math.min(room + excess, spare)), heavy_room, most
+end
+
 -- name_cause stores the group of a held request for the report.
 local function name_cause(q, cause)
     local name = cause == "client" and ngx.var.remote_addr or ngx.req.get_method() .. " " .. ngx.var.request_uri:match("^[^?]*")
@@ -117,7 +131,7 @@ function M.admit(site, s, classified)
     if s.health.avoided or not classified.is_counted then
         return s
     end
-    local room, heavy_room, most = overload.room(site)
+    local room, heavy_room, most = room_of(site)
     if not site.binds and overload.depth(s) >= most then
         s = emptiest(site, s, most)
     end
@@ -164,7 +178,7 @@ end
 -- release lets the requests of a line take the free slots. A bound client also goes if its own instance has one.
 local function release(site, line)
     local q, free = site.load, {}
-    local room, heavy_room, most = overload.room(site)
+    local room, heavy_room, most = room_of(site)
     for _, s in ipairs(site.members) do
         free[s.address] = most - overload.depth(s)
     end

@@ -22,6 +22,7 @@ type full struct {
 	clients     clients
 	// capacity is the throughput of some instances while requests are late.
 	capacity, instances float64
+	growth              growth
 	// ghosts is the estimated number of requests on which the instances work although their clients have left.
 	ghosts float64
 	// missing counts the responses that the limit has cost.
@@ -62,7 +63,7 @@ func (f *full) decide(in step, crowd *crowd) {
 	if f.value == 0 && (crowd.areOthersTimely(in.now) || !f.startsTrial(in, crowd.value > 0)) {
 		return
 	}
-	f.value = exempt + max(1, f.capacity*(float64(f.usual)+f.delay()))
+	f.value = exempt + max(1, max(f.capacity, f.growth.expected)*(float64(f.usual)+f.delay()))
 	if f.isUseless(in) {
 		f.value, f.failedAt, f.failures = 0, in.now, f.failures+1
 	}
@@ -79,6 +80,7 @@ func (f *full) observe(in step) {
 	if rates.Left < (1-aim)*rates.Answered && rates.Answered > fall*f.capacity {
 		f.ghosts = 0
 	}
+	f.growth.observe(in, f.capacity)
 	if in.Instances > 0 {
 		f.capacity, f.instances = f.capacity*min(1, in.Instances/max(1, f.instances)), in.Instances
 	}
@@ -87,6 +89,8 @@ func (f *full) observe(in step) {
 	case f.hasGhosts():
 	case f.value == 0:
 		f.capacity = max(rates.Answered, f.capacity*math.Exp(-in.elapsed/stuck))
+	case f.growth.isRecent():
+		f.capacity = max(f.capacity, rates.Answered)
 	case f.trial == nil && rates.Answered > f.capacity:
 		f.capacity += (rates.Answered - f.capacity) * in.elapsed / stuck
 	}
@@ -94,10 +98,22 @@ func (f *full) observe(in step) {
 
 func (f *full) hasGhosts() bool { return f.ghosts > f.capacity/few }
 
+// isCatchingUp reports whether added instances work off a backlog whose clients still wait.
+func (f *full) isCatchingUp() bool { return f.growth.isRecent() && !f.clients.areLeaving() }
+
+// order returns Limits.Patience and Limits.Trial.
+func (f *full) order() (patience float64, isTrial bool) {
+	if f.isCatchingUp() {
+		// The backlog is late anyway. In order of arrival, it would make the requests behind it late too.
+		return calm, false
+	}
+	return f.clients.patienceLimit(), f.trial != nil
+}
+
 // delay is the seconds for which the limit lets requests wait in the instances.
 func (f *full) delay() float64 {
 	switch {
-	case f.trial != nil && !f.trial.isFree:
+	case f.isCatchingUp(), f.trial != nil && !f.trial.isFree:
 		return noDelay
 	case f.clients.areLeaving():
 		return min(fullTolerance, max(crowdTolerance, float64(f.clients.patience)/few))
@@ -135,10 +151,10 @@ func (f *full) startsTrial(in step, isCrowded bool) bool {
 // isUseless reports whether the limit costs throughput, or has failed its trial.
 func (f *full) isUseless(in step) bool {
 	total := in.total.all()
+	if f.trial != nil && (f.hasGhosts() || f.isCatchingUp()) {
+		*f.trial = trial{isFree: f.trial.isFree, backlog: total.Open + f.capacity}
+	}
 	if f.hasGhosts() {
-		if f.trial != nil {
-			*f.trial = trial{isFree: f.trial.isFree, backlog: total.Open + f.capacity}
-		}
 		return false
 	}
 	f.missing += fall*f.capacity*in.elapsed - in.all().Answered

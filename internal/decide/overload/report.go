@@ -80,8 +80,8 @@ type Limits struct {
 	// All and Heavy are the numbers of requests that the host may have in the instances.
 	All   float64 `json:"all"`
 	Heavy float64 `json:"heavy"`
-	// Patience is set once most clients give up after that many seconds. The newest request then goes first,
-	// except for those that have waited longer.
+	// Patience is set once most clients give up after that many seconds, and while added instances catch up.
+	// The newest request then goes first, except for those that have waited longer.
 	Patience float64 `json:"patience"`
 	// Trial exempts those more patient requests from All, which has not proved to help.
 	Trial bool `json:"trial"`

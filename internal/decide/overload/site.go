@@ -82,7 +82,7 @@ func (s *Site) Decide(now float64, name string, r Report) Limits {
 		Troubled: true,
 	}
 	if s.full.value > 0 {
-		limits.Patience, limits.Trial = s.full.clients.patienceLimit(), s.full.trial != nil
+		limits.Patience, limits.Trial = s.full.order()
 	} else if s.crowd.value > 0 {
 		limits.Patience = s.crowd.clients.patienceLimit()
 	}

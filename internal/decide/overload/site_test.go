@@ -91,3 +91,50 @@ func TestAnyValidReportsGiveLimitsThatNginxReads(t *testing.T) {
 		}
 	}
 }
+
+func TestAddedInstancesGetTheNewestRequests(t *testing.T) {
+	var s Site
+	now := 1.0
+	feed(&s, &now, 30, Report{Others: responses(4, 0.1, 2)})
+	surge := responses(6, 1, 50)
+	surge.Arrived = 16
+	feed(&s, &now, 1.4, Report{Others: surge})
+	report := func(instances float64, c Counts) Limits {
+		now += 0.2
+		c.Held = 100
+		return s.Decide(now, "a", Report{Seconds: 0.2, Instances: instances, Others: c})
+	}
+	report(1, surge)
+	before := report(2, surge)
+	if before.Patience > 0 || !before.Trial {
+		t.Errorf("after an instance has returned: %+v", before)
+	}
+	if got := report(6, surge); got.Patience == 0 || got.Trial || got.All < 2.5*before.All {
+		t.Errorf("with three times the instances: %+v, and before %+v", got, before)
+	}
+	var got Limits
+	for range 5 * (calm + 1) {
+		got = report(6, responses(18, 0.2, 18))
+	}
+	if got.Patience > 0 || got.All < 18 {
+		t.Errorf("once they have had their time: %+v", got)
+	}
+}
+
+// The instances share a database that is full.
+func TestLimitOutlastsInstancesThatDoNotHelp(t *testing.T) {
+	var s Site
+	now := 1.0
+	feed(&s, &now, 30, Report{Others: responses(4, 0.1, 2)})
+	surge := responses(6, 1, 50)
+	surge.Arrived = 16
+	feed(&s, &now, 1.4, Report{Others: surge})
+	surge = responses(6, 0.2, 6)
+	surge.Arrived, surge.Held = 16, 100
+	for range 5 * 3 * calm {
+		now += 0.2
+		if got := s.Decide(now, "a", Report{Seconds: 0.2, Instances: 8, Others: surge}); got.All == 0 {
+			t.Fatalf("at %.1f: %+v", now, got)
+		}
+	}
+}

@@ -26,10 +26,10 @@ local function report(w, ours, plain)
     end
     return string.format('{"seed":%d,"kind":"%s","group":"%s","limit":"%s","instances":%d,"hosts":%d,"workers":%d,"spread":%.1f,' ..
         '"patience":%d,"capacity":%.1f,"usual":%.1f,"factor":%.1f,"split":"%s","classes":[%s],"avoided":{%s},' ..
-        '"longest_wait":%.1f,"cause":"%s","completed":[%s]}',
+        '"late":%d,"plain_late":%d,"longest_wait":%.1f,"cause":"%s","completed":[%s]}',
         w.seed, w.kind, w.group, w.limit, w.instances, w.hosts, w.workers, w.spread,
         w.patience, w.capacity, w.usual, w.factor or 0, w.split, table.concat(classes, ","), table.concat(avoided, ","),
-        ours.longest_wait, ours.cause or "", completed(ours))
+        ours.late, plain.late, ours.longest_wait, ours.cause or "", completed(ours))
 end
 
 local first, count, step = tonumber(arg[1]), tonumber(arg[2]), tonumber(arg[3] or 1)

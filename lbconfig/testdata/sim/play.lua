@@ -8,6 +8,8 @@ local workloads = require "workloads"
 local READ_TIMEOUT, POLL = 60, 2
 -- The fraction of the reports that the daemon does not respond to.
 local LOST = 0.03
+-- The seconds after which a response counts as late.
+local LATE = 0.5
 
 -- direct balances the requests of the callers that bypass nginx.
 local w, result, instances, hosts, direct, arrived
@@ -27,6 +29,7 @@ local function finish(request, status)
     if status == 200 then
         local second = math.floor(clock.now)
         result.completed[second] = (result.completed[second] or 0) + 1
+        result.late = result.late + (clock.now - request.at > LATE and 1 or 0)
     else
         result.failed[plan.class] = result.failed[plan.class] + 1
     end
@@ -134,27 +137,38 @@ local function lose_instances()
     end
 end
 
+local function new_instance()
+    return (w.limit == "cpu" and instance.cpu or instance.pool)(w.workers, respond)
+end
+
+local function add_instance()
+    instances[#instances + 1] = new_instance()
+    if not hosts.are_plain then
+        nginx.list(hosts, #instances)
+    end
+end
+
 local function plain_hosts()
     local all = { are_plain = true }
     for n = 1, w.hosts do
         all[n] = { turn = 0 }
-        for port = 1, w.instances do
+        for port = 1, w.instances + #w.added_at do
             all[n][port] = 0
         end
     end
     return all
 end
 
--- The result has the requests sent and failed by class, those completed by second, and the seconds for
--- which each avoided instance was avoided.
+-- The result has the requests sent and failed by class, those completed by second, the late ones, and the
+-- seconds for which each avoided instance was avoided.
 return function(workload, is_plain)
     w, instances = workload, {}
-    result = { requests = 0, sent = {}, failed = {}, completed = {}, avoided = {}, longest_wait = 0 }
+    result = { requests = 0, late = 0, sent = {}, failed = {}, completed = {}, avoided = {}, longest_wait = 0 }
     for n in ipairs(w.classes) do
         result.sent[n], result.failed[n] = 0, 0
     end
     for port = 1, w.instances do
-        instances[port] = (w.limit == "cpu" and instance.cpu or instance.pool)(w.workers, respond)
+        instances[port] = new_instance()
     end
     clock.now, direct = 0, plain_hosts()[1]
     hosts = is_plain and plain_hosts() or nginx.start(w.hosts, w.instances, w.canaries)
@@ -162,6 +176,9 @@ return function(workload, is_plain)
     clock.at(w.requests[1].at, arrive, 1)
     if w.remaining then
         clock.at(workloads.START, lose_instances)
+    end
+    for _, at in ipairs(w.added_at) do
+        clock.at(at, add_instance)
     end
     if not is_plain then
         clock.after(POLL, poll)

@@ -445,6 +445,17 @@ function mixed.one_key(w)
     busy.surge(w)
 end
 
+-- The load of one instance rises sixfold. After two or three seconds, five more instances become ready in turn.
+function mixed.scale_out(w)
+    w.instances, w.workers, w.limit, w.patience, w.spread = 1, 4, "pool", 10, 0.1
+    w.work, w.capacity, w.usual = 0.18, 22, 13
+    local first = START + between(2, 3)
+    for n = 1, 5 do
+        w.added_at[n] = first + 0.3 * (n - 1)
+    end
+    arrive(w, visitors(w), START, STOP, 5 * w.usual)
+end
+
 M.kinds = {}
 for group, kinds in pairs({ healthy = healthy, busy = busy, troubled = troubled }) do
     for name, generate in pairs(kinds) do
@@ -463,7 +474,7 @@ function M.generate(seed, name)
         kind = { name = name, group = "named", generate = healthy[name] or busy[name] or troubled[name] or mixed[name] }
     end
     local w = {
-        seed = seed, kind = kind.name, group = kind.group, classes = {}, requests = {}, failing = 0, ends = END,
+        seed = seed, kind = kind.name, group = kind.group, classes = {}, requests = {}, failing = 0, ends = END, added_at = {},
         instances = one_of(1, 2, 3, 6), hosts = one_of(1, 1, 3), workers = one_of(2, 4, 8),
         -- What limits an instance: its CPU, or a pool of workers.
         limit = one_of("cpu", "pool", "pool"), split = one_of("even", "uneven", "one", "apart"),
