@@ -149,7 +149,9 @@ func (f *requestStats) add(o requestStats) {
 // reflect a step in full.
 func (f *requestStats) rate() float64 {
 	const proof = 3
-	if f.recent > (1+recentError)*f.requests+proof*math.Sqrt(f.variance) {
+	// This is the variance that the recent rate would have without a step.
+	variance := f.variance * f.requests / max(f.recent, f.requests, 1)
+	if f.recent > (1+recentError)*f.requests+proof*math.Sqrt(variance) {
 		return f.recent
 	}
 	return f.requests
@@ -272,7 +274,7 @@ func (k *clients) complete(f *autoscale.Frame, by map[string]requestStats, c sta
 		if host == "" {
 			hosts = serving(c)
 		}
-		k.addHeld(f, sum.requests, s.Name, hosts)
+		k.addHeld(f, sum, s.Name, hosts)
 		f.Blind = k.metricsMissing(f.At, *s.Autoscale, hosts)
 	}
 	if s.ScalesOnConnections() {

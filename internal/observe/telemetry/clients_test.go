@@ -92,6 +92,7 @@ func TestRequestsPerSecond(t *testing.T) {
 		{name: "chance is averaged", answered: [5]int{4, 4, 4, 4, 12}, want: 6},
 		{name: "a step shows at once", answered: [5]int{20, 20, 20, 20, 200}, want: 200},
 		{name: "also where it piles up", answered: [5]int{20, 20, 20, 20, 30}, waiting: [5]int{4: 170}, want: 200},
+		{name: "half a second of it suffices", answered: [5]int{13, 13, 13, 13, 16}, waiting: [5]int{4: 26}, want: 42},
 		{name: "a stall is no step", answered: [5]int{200, 200, 200, 200, 0}, waiting: [5]int{4: 200}, want: 200},
 		{name: "nor is its end", answered: [5]int{0, 0, 0, 0, 1000}, waiting: [5]int{200, 400, 600, 800}, want: 200},
 		{name: "nor a delayed report", answered: [5]int{200, 200, 200, 200, 200}, delay: 550 * time.Millisecond, want: 200},
@@ -158,18 +159,18 @@ func TestMissingRequestMetricsAreDetected(t *testing.T) {
 	}
 }
 
-func TestReleaseOfHeldRequestsIsNoSurge(t *testing.T) {
+// heldRate returns the request rate of a service for which nginx has passed on and held some requests in each second.
+func heldRate(t *testing.T, sent, held []int) float64 {
 	r := newScalingRig(t)
 	web := r.c.Spec.Services["web"]
 	web.Ingress = &lbconfig.Ingress{Hosts: []string{"_"}, Port: 80}
 	var k clients
-	// Ten requests arrive each second, and those of three seconds reach the instance together.
-	for n, sent := range []int{10, 10, 10, 10, 10, 0, 0, 0, 40} {
+	for n := range sent {
 		r.now = r.now.Add(time.Second)
 		for i := range r.c.Replicas("web") {
-			report := exchange.Report{Host: "a", Traffic: map[string]accesslog.Counts{i.ID: counted(sent, time.Millisecond)}}
+			report := exchange.Report{Host: "a", Traffic: map[string]accesslog.Counts{i.ID: counted(sent[n], time.Millisecond)}}
 			if n > 4 {
-				report.Facts.Overloads = map[string]problems.Overload{"web": {}}
+				report.Facts.Overloads = map[string]problems.Overload{"web": {Held: held[n], Excess: float64(held[n]-held[n-4]) / 4}}
 			}
 			k.add(r.now, report)
 			break
@@ -178,7 +179,18 @@ func TestReleaseOfHeldRequestsIsNoSurge(t *testing.T) {
 	f := autoscale.Frame{At: r.now}
 	instances, _ := k.look(r.now)
 	k.complete(&f, instances, r.c, web, "a")
-	if got := f.Use[autoscale.Requests]; got != 10 {
+	return f.Use[autoscale.Requests]
+}
+
+// Ten requests arrive each second, and those of three seconds reach the instance together.
+func TestReleaseOfHeldRequestsIsNoSurge(t *testing.T) {
+	if got := heldRate(t, []int{10, 10, 10, 10, 10, 0, 0, 0, 40}, []int{5: 10, 20, 30, 0}); got != 10 {
 		t.Errorf("%.1f requests/s, want 10", got)
+	}
+}
+
+func TestStepShowsAtOnceIfNginxHoldsIt(t *testing.T) {
+	if got := heldRate(t, []int{10, 10, 10, 10, 10, 20}, []int{5: 40}); got != 60 {
+		t.Errorf("%.1f requests/s, want 60", got)
 	}
 }

@@ -52,8 +52,7 @@ func (t tally) add(all []heard) {
 	}
 	t.arrivals(all, func(f *requestStats, n float64) { f.requests += n / span })
 	last := recent(all)
-	// A report that was delayed in transit arrives closer to the next one.
-	took := max(newest.at.Sub(last[0].at), newest.At.Sub(last[0].At)).Seconds()
+	took := secondsBetween(&last[0], newest)
 	t.arrivals(last, func(f *requestStats, n float64) {
 		f.recent += n / took
 		f.variance += n / (took * took)
@@ -61,6 +60,12 @@ func (t tally) add(all []heard) {
 	for _, r := range newest.inFlight {
 		t.of(r).inFlight += float64(r.requests)
 	}
+}
+
+// secondsBetween returns the time between two reports of a host. A report that was delayed in transit arrives closer
+// to the next one.
+func secondsBetween(first, last *heard) float64 {
+	return max(last.at.Sub(first.at), last.At.Sub(first.At)).Seconds()
 }
 
 // arrivals calls found for each instance with the number of requests that
