@@ -121,7 +121,7 @@ func (b ConnectionBound) String() string {
 			b.Database, b.Instances, b.PerInstance, b.Limit)
 	}
 	return fmt.Sprintf("database %s has connections for only %d of its instances "+
-		"(each holds %d of the %d, and the rest are in use or reserved)", b.Database, b.Instances, b.PerInstance, b.Limit)
+		"(each holds up to %d of the %d, and the rest are in use or reserved)", b.Database, b.Instances, b.PerInstance, b.Limit)
 }
 
 // missedObjective describes the first latency that is above its objective, or

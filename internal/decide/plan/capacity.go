@@ -33,6 +33,8 @@ type ConnectionUsage struct {
 	Open int
 	// PerInstance maps service name to the connections of one instance at their recent peak.
 	PerInstance map[string]int
+	// MayReach maps the name of each service whose pools are still growing to the size that a scale-out must allow for.
+	MayReach map[string]int
 	// Exhausted is set if the server rejects new connections.
 	Exhausted bool
 }
@@ -55,8 +57,10 @@ func (r *round) connectionBound(service string) (bound autoscale.ConnectionBound
 		// If other clients hold most connections, fewer instances would not help.
 		isExhausted := db.Exhausted && 2*db.Other < db.Limit
 		if s, _ := r.Cluster.Service(service); isExhausted {
-			// No instance is removed only to make room for a later rollout.
-			free += own * r.surge(s, desiredOf(r.Cluster, service)+1)
+			// No instance is removed only to make room for a later rollout, or for more than one spare connection.
+			free += own*r.surge(s, desiredOf(r.Cluster, service)+1) + spareConnections - 1
+		} else {
+			own = max(own, db.MayReach[service])
 		}
 		if fit := max(0, free/own); bound.Database == "" || fit < bound.Instances {
 			bound = autoscale.ConnectionBound{Database: db.Database, Limit: db.Limit, PerInstance: own, Instances: fit, Exhausted: isExhausted}

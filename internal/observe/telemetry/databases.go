@@ -33,8 +33,19 @@ type databaseSample struct {
 	sockets int
 	// grown maps service name to the size that its pools have reached since the sample.
 	grown map[string]int
+	// count belongs to the latest count of the server's sockets.
+	count socketCount
 	// refuses is set if the latest query failed for lack of connections.
 	refuses bool
+}
+
+// socketCount is what was known about a server's clients while one count of its sockets was the latest.
+type socketCount struct {
+	at time.Time
+	// instances maps service name to its most connected instances. An instance that has stopped since is in the count.
+	instances map[string]int
+	// growing is the set of services whose pools the count has shown to be larger than before.
+	growing map[string]bool
 }
 
 // poolSize is the number of connections that one instance of a service held.
@@ -68,55 +79,68 @@ func (k *Collector) connectionUsage(c state.Cluster) (all []plan.ConnectionUsage
 	defer k.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(k.databases)) {
 		d := k.databases[key]
+		server := k.serverSample(c, d.sample)
 		if d.usage == nil {
 			d.usage = attributeConnections(c, d.sample)
 			d.applyPoolPeaks()
-			d.sockets, d.grown = k.socketsOf(c, d.sample), map[string]int{}
-			k.databases[key] = d
+			d.sockets, d.grown = server.Sockets, map[string]int{}
 		}
-		all = append(all, k.currentUsage(c, d))
+		if d.count.instances == nil || !d.count.at.Equal(server.At) || server.Sockets == 0 {
+			d.count = socketCount{at: server.At, instances: map[string]int{}, growing: map[string]bool{}}
+		}
+		k.databases[key] = d
+		all = append(all, k.currentUsage(c, d, server.Sockets))
 	}
 	return all
 }
 
-// socketsOf returns the number of a database server's TCP sockets, or 0 if it is unknown.
-func (k *Collector) socketsOf(c state.Cluster, d exchange.Database) int {
+// serverSample returns the latest sample of a database server's container, or zero if it has no recent one.
+func (k *Collector) serverSample(c state.Cluster, d exchange.Database) autoscale.Sample {
 	for i := range c.Of(d.Name) {
 		if s := k.latest[i.ID]; i.Name == d.Instance && k.now().Sub(s.At).Abs() <= workMaxAge {
-			return s.Sockets
+			return s
 		}
 	}
-	return 0
+	return autoscale.Sample{}
 }
 
 // currentUsage updates a sample's usage with the server's sockets, which are counted every second. A pool that opens
 // connections on demand grows in the first moments of a surge, before the next sample and before the scale-out.
-func (k *Collector) currentUsage(c state.Cluster, d databaseSample) plan.ConnectionUsage {
+func (k *Collector) currentUsage(c state.Cluster, d databaseSample, sockets int) plan.ConnectionUsage {
 	usage := *d.usage
-	usage.PerInstance = maps.Clone(usage.PerInstance)
+	usage.PerInstance, usage.MayReach = maps.Clone(usage.PerInstance), map[string]int{}
 	open := d.sample.Connections
-	if sockets := k.socketsOf(c, d.sample); d.sockets > 0 && sockets > 0 {
+	if d.sockets > 0 && sockets > 0 {
 		open += sockets - d.sockets
 	}
 	usage.Open = open
 	usage.Exhausted = d.refuses || open >= usage.Limit
 	unexplained := open - usage.Other
+	connected := func(service string) int {
+		d.count.instances[service] = max(d.count.instances[service], connectedInstances(c, service))
+		return d.count.instances[service]
+	}
 	for name, each := range usage.PerInstance {
 		usage.PerInstance[name] = max(each, d.grown[name])
-		unexplained -= usage.PerInstance[name] * connectedInstances(c, name)
+		unexplained -= usage.PerInstance[name] * connected(name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Spec.Services)) {
 		frames := k.frames.Frames(name)
 		isClient := usage.PerInstance[name] > 0 || state.RefersTo(c.For(usage.Database).Spec, name, usage.Database)
-		if unexplained <= 0 || len(frames) == 0 || !isClient {
+		if (unexplained <= 0 && !d.count.growing[name]) || len(frames) == 0 || !isClient {
 			continue
 		}
 		// A pool grows only for requests in flight.
-		instances, inFlight := max(1, connectedInstances(c, name)), frames[len(frames)-1].Use[autoscale.InFlight]
-		more := min(unexplained/instances, int(inFlight)/instances-usage.PerInstance[name])
-		if more > 0 {
+		instances := max(1, connected(name))
+		inFlight := int(frames[len(frames)-1].Use[autoscale.InFlight]) / instances
+		if more := min(unexplained/instances, inFlight-usage.PerInstance[name]); more > 0 {
 			usage.PerInstance[name] += more
-			d.grown[name], unexplained = usage.PerInstance[name], unexplained-more*instances
+			d.grown[name], d.count.growing[name] = usage.PerInstance[name], true
+			unexplained -= more * instances
+		}
+		if d.count.growing[name] {
+			// Its limit shows only once the pool has stopped growing.
+			usage.MayReach[name] = min(inFlight, 2*usage.PerInstance[name])
 		}
 	}
 	usage.Other += max(0, unexplained)
