@@ -260,7 +260,10 @@ func (c *evaluation) diagnose() {
 	switch {
 	case !c.modeled && c.bands == Bands{} && c.d.Metric != ByModel:
 		c.d.Reason, c.d.Metric, c.d.Until = ReasonMemoryNotShared, Memory.String(), time.Time{}
-	case c.d.Changes() || !c.modeled || c.d.Reason == ReasonHostFull:
+	case c.d.Changes() || c.d.Reason == ReasonHostFull:
+	case c.HostsFull && c.lasting() && c.d.Wanted <= c.Desired:
+		c.d.Reason = ReasonHostFull
+		c.d.Until = time.Time{}
 	case c.futileFor(CPU) == ReasonBottleneck:
 		c.d.Reason = ReasonBottleneck
 		c.d.Until = time.Time{}

@@ -135,7 +135,7 @@ type Record struct {
 
 // Algorithm identifies the rules of Decide. It is incremented whenever the same
 // input can lead to a different decision.
-const Algorithm = 7
+const Algorithm = 8
 
 // Replay recomputes the decision of r. If r.Algorithm equals Algorithm, the
 // result equals r.Decision.

@@ -71,7 +71,7 @@ func (u *OwnUsage) Mark(p Policy, f *Frame) {
 	if isHigh && !isKnown && !isAdded && (isOverdue || u.isInFlight(f)) {
 		u.test = usageTest{count: f.ready(), before: max(u.test.before, f.cores()), wasFull: f.AtLimit()}
 	}
-	if u.test.count > 0 && !isKnown {
+	if u.test.count > 0 && !isKnown && (isHigh || isAdded) {
 		f.TestCount = u.test.count + 1
 	}
 	usual := min(f.Use[CPU], u.cores/float64(f.ready())/cmp.Or(f.CPUs, 1))

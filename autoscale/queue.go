@@ -15,6 +15,8 @@ const (
 	// queueProof is how long a queue must last to reveal a limit. Requests in
 	// flight may be counted only every 3s, and one count can be a hiccup.
 	queueProof = 4 * time.Second
+	// surgeRise is the factor by which the request rate rises in a surge.
+	surgeRise = 1.5
 	// verdictAfter is how long added instances get to raise the throughput.
 	verdictAfter = 5 * time.Second
 )
@@ -31,6 +33,8 @@ type queues struct {
 	waits []float64
 	// countsResponses is set if the frames have Served.
 	countsResponses bool
+	// hasBursts is set if a queue has started like a surge, but had stopped growing by its second frame.
+	hasBursts bool
 }
 
 func queuesOf(h history) queues {
@@ -38,12 +42,19 @@ func queuesOf(h history) queues {
 	q.findUsual()
 	// long is the number of long requests, such as polls. slowest is the highest recent p95 latency without a queue.
 	var long, slowest float64
+	// longBefore is long without the previous frame.
+	var longBefore float64
 	fade := min(1, float64(h.every)/float64(time.Minute))
 	for i := range h.frames {
 		f := &h.frames[i]
 		q.countsResponses = q.countsResponses || f.Served > 0
 		excess, least := q.excess(f)
-		if q.isQuick(f, slowest) {
+		hasRisen := f.Use[Requests] > surgeRise*h.frames[max(0, i-h.count(queueProof))].Use[Requests]
+		if hasRisen && f.Use[LatencyP95] > slowest+2*queueDelay.Seconds() {
+			// The latency confirms a queue, whose first responses were still quick, so only chance needs ruling out.
+			long, least = min(long, longBefore), min(least, queueDelay.Seconds()*f.Use[Requests]+chance*math.Sqrt(q.usual*f.Use[Requests]+1))
+		}
+		if longBefore = long; q.isQuick(f, slowest) {
 			// Requests that queue would delay the others.
 			long = max(long, excess)
 		}
@@ -59,7 +70,16 @@ func queuesOf(h history) queues {
 		}
 		long -= fade * max(0, long-max(0, excess))
 	}
+	for i := 1; i < len(h.frames)-1 && !q.hasBursts; i++ {
+		q.hasBursts = q.isBurst(i)
+	}
 	return q
+}
+
+// isBurst reports whether a surge seemed to start in frame i, and the same instances had caught up with it a frame later.
+func (q *queues) isBurst(i int) bool {
+	isSameCount := q.frames[i+1].ready() == q.frames[i].ready()
+	return q.waiting(i-1) == 0 && q.waiting(i+1) < q.waiting(i) && isSameCount && q.isOutrun(i, i)
 }
 
 // findUsual applies Little's law to stretches of frames that are long enough to
@@ -72,6 +92,13 @@ func (q *queues) findUsual() {
 		f := &q.frames[i]
 		if f.Blind {
 			continue
+		}
+		mean := inFlight / float64(max(1, n))
+		isJump := f.Use[InFlight] > 2*mean+chance*math.Sqrt(mean+1)
+		hasRisen := requests > 0 && f.Use[Requests] > surgeRise*requests/float64(n)
+		if isJump && hasRisen && n >= leastFrames && math.IsInf(q.usual, 1) {
+			// A surge would spoil the only stretch there is. It is short, so chance may have lowered its count.
+			q.usual, q.usualP50 = (inFlight+math.Sqrt(inFlight)+1)/requests, medians/requests
 		}
 		inFlight += f.Use[InFlight]
 		requests += f.Use[Requests]
@@ -124,22 +151,28 @@ func (q *queues) servedEach(i int) float64 {
 	return q.finished(i)
 }
 
-// isSurge reports whether more requests explain the queue in the frames [from, i], which is then
-// no hiccup: they arrive much faster than before, and the instances still serve. A lock stops the responses.
+// isSurge reports whether the queue in the frames [from, i] is a surge rather than a hiccup. In its first frame,
+// a surge looks like a burst. That frame counts only until there is a second, and only if the service has had no bursts.
 func (q *queues) isSurge(from, i int) bool {
-	const leastRise = 1.5
+	isProven := from < i || (i == len(q.frames)-1 && !q.hasBursts)
+	return isProven && q.isOutrun(from, i)
+}
+
+// isOutrun reports whether more requests explain the queue in the frames [from, i]: it grows, requests arrive
+// much faster than before, and the instances still serve. A lock stops the responses.
+func (q *queues) isOutrun(from, i int) bool {
 	calm := from - q.count(queueProof)
-	if calm <= 0 || from == i || q.waiting(i) <= q.waiting(i-1) {
+	if calm <= 0 || q.waiting(i) <= q.waiting(i-1) {
 		return false
 	}
 	f, usual := &q.frames[i], q.rate(max(0, calm-q.count(time.Minute)), calm)
-	hasRisen := f.Use[Requests] > leastRise*usual*float64(q.frames[from].ready())
+	hasRisen := f.Use[Requests] > surgeRise*usual*float64(q.frames[from].ready())
 	isSlower := f.Use[LatencyP95] > q.frames[calm].Use[LatencyP95]+queueDelay.Seconds()
 	isServing := q.finished(i)+q.finished(i-1) > usual
 	if q.countsResponses {
 		isServing = q.servedSince(from, i) > (1-flat)*usual
 	}
-	return hasRisen && isServing && (isSlower || f.Queued > float64(f.ready()))
+	return hasRisen && isServing && (isSlower || f.Queued > max(float64(f.ready()), q.waiting(i)/2))
 }
 
 // isPaused reports whether the instances do half as much in frame i as before the queue that has just

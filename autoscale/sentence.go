@@ -38,7 +38,7 @@ func (d Decision) because() string {
 	case ReasonSurplus:
 		return fmt.Sprintf("%s, and %d can handle that%s", d.inBand(), d.Wanted, d.cuts())
 	case ReasonWithinBand:
-		return d.inBand()
+		return d.inBand() + d.waiting("; ")
 	case ReasonCooldown:
 		return fmt.Sprintf("%s, which calls for %d, but the last change was too recent (cooldown for another %s)", d.beyondThreshold(), d.Wanted, d.Until.Sub(d.At).Round(time.Millisecond))
 	case ReasonStabilizing:
@@ -52,6 +52,9 @@ func (d Decision) because() string {
 	case ReasonForeseen:
 		return fmt.Sprintf("it needed %d at this time on previous days, and new instances take %s to serve (the current load calls for %d)", d.To, d.TimeToServe.Round(time.Second), d.Wanted)
 	case ReasonHostFull:
+		if d.Wanted <= d.From && d.Basis.Waiting > 0 {
+			return "requests are waiting, but more instances would not help: no host has spare CPU"
+		}
 		if d.Wanted < d.From {
 			return fmt.Sprintf("%s, which calls for %d, but no host has spare CPU, so usage may be low only because the service is starved", d.belowThreshold(), d.Wanted)
 		}
@@ -143,6 +146,10 @@ func (d Decision) aboveThreshold() string {
 		return d.unexplainedCPU()
 	}
 	m, is := d.decisive()
+	if each := d.Basis.Requests / float64(max(1, d.From)); m == Requests && is.Out <= is.Band.Above {
+		// The newest rate has decided.
+		is.Out = max(is.Out, each)
+	}
 	if is.Out <= is.Band.Above {
 		// The decision came from the newest frame or a longer window.
 		return fmt.Sprintf("%s, with peaks at or above its threshold of %s", is.is(m, m.Amount(is.Out)), m.Amount(is.Band.Above))

@@ -49,7 +49,11 @@ func (m shownMeasure) brief(counted string) string {
 
 func (d Decision) unexplainedCPU() string {
 	cpu := d.shown(CPU)
-	return cpu.Measure.is(CPU, cpu.measured()) + " without more requests than usual"
+	text := cpu.Measure.is(CPU, cpu.measured()) + " without more requests than usual"
+	if cpu.Out+cpu.ignored < cpu.Band.Above {
+		return text
+	}
+	return text + ", above its threshold of " + share(cpu.Band.Above)
 }
 
 // ignored returns a clause about the usage that did not count as load, or "" if there was none.

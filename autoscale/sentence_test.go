@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -135,5 +136,34 @@ func golden(t *testing.T, name, got string) {
 	}
 	if got != string(expected) {
 		t.Errorf("%s differs (run with -update to accept):\n%s", file, got)
+	}
+}
+
+// The first requests after an idle time fill the CPU for a moment, and then use less of it.
+func TestScaleOutGivesTheValueThatCrossedTheThreshold(t *testing.T) {
+	for _, tc := range []struct {
+		usage []float64
+		want  string
+	}{
+		{[]float64{0.8, 0.35, 0.35}, ""},
+		{[]float64{0.75, 0.8}, "cpu is at 80% of its limit without more requests than usual, above its threshold of 70%"},
+	} {
+		var own OwnUsage
+		in, got := Input{Policy: policy(), Desired: 2, Ready: 2}, ""
+		in.Policy.Min = 2
+		for second, use := range append(slices.Repeat([]float64{0.01}, 60), tc.usage...) {
+			f := Frame{At: now().Add(time.Duration(second) * time.Second), Counted: 2, CPUs: 0.5, Use: Use{CPU: use}}
+			if use > 0.01 {
+				f.Use[Requests], f.Use[InFlight], f.Served = 1, 2, 1
+			}
+			own.Mark(in.Policy, &f)
+			in.Frames, in.Now = append(in.Frames, f), f.At
+			if d := Decide(in); d.Changes() && got == "" {
+				got = d.Sentence("it")
+			}
+		}
+		if !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
+			t.Errorf("usage %v: got %q, want %q", tc.usage, got, tc.want)
+		}
 	}
 }

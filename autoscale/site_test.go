@@ -14,8 +14,10 @@ type site struct {
 	policy Policy
 	// rate returns the requests per second, and takes the seconds for which a request holds a worker.
 	rate, takes func(second int) float64
-	spread      float64
-	workers     int
+	// lag is the part of a second by which the changes of the rate follow the samples.
+	lag     float64
+	spread  float64
+	workers int
 	// cost is the CPU time of a request and noise that of a garbage collection, as fractions of the limit for a second.
 	cost, noise float64
 	// accepts is set if waiting requests show in the accept queue. If holds is set too, nginx takes over the excess.
@@ -28,6 +30,8 @@ type site struct {
 	polls, pollsFrom int
 	// deployAt is the second from which the instances are replaced in turn, or 0.
 	deployAt int
+	// othersFill is set if other processes leave the host no spare CPU.
+	othersFill bool
 }
 
 const (
@@ -62,12 +66,14 @@ type siteRun struct {
 	fullFor   int
 	arrivals  [siteWindow]float64
 	latencies [siteWindow][]float64
-	inFlight  float64
 	// The results have a value for each second.
 	sent, late []float64
 	counts     []int
 	changes    []Decision
 	last       Decision
+	estimate   Estimate
+	// slow counts the requests that took over siteLate in all, and failed those whose clients left.
+	slow, failed float64
 }
 
 func (r *siteRun) ready(second int) []*siteInstance {
@@ -101,8 +107,17 @@ func (r *siteRun) send(i *siteInstance, q siteRequest, now float64) {
 func (r *siteRun) end(q siteRequest, now float64) {
 	slot := &r.latencies[int(now)%siteWindow]
 	*slot = append(*slot, now-q.began)
-	if !q.isPoll && now-q.began > q.takes+siteLate {
+	if q.isPoll {
+		return
+	}
+	if now-q.began > q.takes+siteLate {
 		r.late[int(q.began)]++
+	}
+	if now-q.began > siteLate {
+		r.slow++
+	}
+	if now >= q.began+sitePatience {
+		r.failed++
 	}
 }
 
@@ -159,11 +174,12 @@ func (r *siteRun) play(second int, ready []*siteInstance) {
 	for _, i := range ready {
 		i.responses[second%siteWindow] = 0
 	}
-	next := float64(second) + r.random.ExpFloat64()/r.rate(second)
+	after := func(at float64) float64 { return at + r.random.ExpFloat64()/r.rate(int(at-r.lag)) }
+	next := after(float64(second))
 	for n := range siteTicks {
 		now := float64(second) + float64(n)/siteTicks
 		var arriving []siteRequest
-		for ; next < now+1.0/siteTicks; next += r.random.ExpFloat64() / r.rate(second) {
+		for ; next < now+1.0/siteTicks; next = after(next) {
 			takes := r.takes(second) * math.Exp(r.spread*r.random.NormFloat64()-r.spread*r.spread/2)
 			arriving = append(arriving, siteRequest{began: now, takes: takes})
 			r.sent[second]++
@@ -216,13 +232,9 @@ func (r *siteRun) frame(second int, ready []*siteInstance) Frame {
 		r.fullFor = 0
 	}
 	f.Queued += float64(len(r.held))
-	// A few requests in flight are counted only now and then.
-	if second%2 == 0 || r.inFlight >= 4 || f.Use[CPU] > 0.7 {
-		r.inFlight = inFlight + float64(len(r.held))
-	}
-	f.Use[InFlight] = r.inFlight
+	f.Use[InFlight] = inFlight + float64(len(r.held))
 	f.Use[Requests] = (r.arrivals[0] + r.arrivals[1] + r.arrivals[2] + r.arrivals[3]) / float64(min(siteWindow, second+1))
-	if recent := r.arrivals[second%siteWindow]; recent > 1.25*f.Use[Requests]+3*math.Sqrt(recent) {
+	if recent := r.arrivals[second%siteWindow]; recent > 1.25*f.Use[Requests]+3*math.Sqrt(f.Use[Requests]) {
 		f.Use[Requests] = recent
 	}
 	if all := slices.Sorted(slices.Values(slices.Concat(r.latencies[:]...))); len(all) > 0 {
@@ -238,7 +250,6 @@ func (s site) run(seconds int) *siteRun {
 		r.instances = append(r.instances, r.newInstance(-1000))
 	}
 	in := Input{Policy: s.policy, TimeToServe: time.Duration(s.start) * time.Second}
-	var estimate Estimate
 	var own OwnUsage
 	for second := range seconds {
 		old := slices.IndexFunc(r.instances, func(i *siteInstance) bool { return i.readyAt < s.deployAt })
@@ -250,9 +261,10 @@ func (s site) run(seconds int) *siteRun {
 		f := r.frame(second, ready)
 		own.Mark(s.policy, &f)
 		in.Frames = append(in.Frames, f)
-		estimate = estimate.After(s.policy, in.Frames, false)
-		in.UsableCores, in.UsableRequests = estimate.Cores, estimate.Requests
+		r.estimate = r.estimate.After(s.policy, in.Frames, false)
+		in.UsableCores, in.UsableRequests = r.estimate.Cores, r.estimate.Requests
 		in.Now, in.Desired, in.Ready, in.Starting = f.At, len(r.instances), len(ready), len(r.instances)-len(ready)
+		in.HostsFull = s.othersFill && in.HasSlowed()
 		if r.last = Decide(in); r.last.Changes() {
 			r.changes = append(r.changes, r.last)
 		}

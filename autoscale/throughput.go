@@ -218,6 +218,12 @@ func (o *overload) provesCapacity(q *queues) bool {
 func (q *queues) servedSince(from, i int) float64 {
 	// A queue shows only after it has grown for a while.
 	calm := from - q.count(time.Second)
+	if calm >= 0 {
+		if usual := q.frames[calm].Use[InFlight]; q.frames[from-1].Use[InFlight] < usual+chance*math.Sqrt(usual+1) {
+			// This one has grown within a frame.
+			calm = from - 1
+		}
+	}
 	part := float64(i-calm) / float64(q.count(responsesOver))
 	if !q.countsResponses || calm < 0 || part >= 1 {
 		return q.servedEach(i)

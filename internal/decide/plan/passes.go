@@ -149,7 +149,7 @@ func actingPasses() []Pass {
 			Commands: []state.Command{state.SleepService{}, state.WakeService{}},
 			run:      (*round).sleep,
 		}, {
-			Name: "scale", Reads: []Fact{FactFrames, FactDays, FactRoom, FactStages}, Writes: []Fact{FactDecisions},
+			Name: "scale", Reads: []Fact{FactFrames, FactDays, FactHosts, FactRoom, FactStages}, Writes: []Fact{FactDecisions},
 			Commands: []state.Command{state.ScaleTo{}, state.RecordCapacity{}},
 			run:      each((*round).scale),
 		}, {

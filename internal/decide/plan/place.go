@@ -71,10 +71,12 @@ const (
 	fullDisk = 0.99
 )
 
-func (u HostUse) full() bool {
-	contended := u.CPU >= nearlyFullCPU && u.Waiting >= mostWait
-	return u.Instances >= ofInstances && (u.CPU >= fullCPU || contended)
+// exhausted reports whether a host has no spare CPU, whatever uses it.
+func (u HostUse) exhausted() bool {
+	return u.CPU >= fullCPU || (u.CPU >= nearlyFullCPU && u.Waiting >= mostWait)
 }
+
+func (u HostUse) full() bool { return u.Instances >= ofInstances && u.exhausted() }
 
 // Need returns the resources that one instance of a service reserves: its
 // reservation, or its limit if it has no reservation.

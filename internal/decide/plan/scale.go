@@ -36,7 +36,7 @@ func (r *round) scale(s state.Service) {
 		Rolling:        r.Cluster.Canary.Of(s.Name) || r.holdsCount(s),
 	}
 	in = s.Parks().Allow(in, parkedOf(r.Cluster, s))
-	in.HostsFull = r.crowded(s) && !r.heldByLimit(s, in.Frames)
+	in.HostsFull = (r.crowded(s) && !r.heldByLimit(s, in.Frames)) || r.slowedByHosts(s, in)
 	in.MemoryNotShared = r.Memory[s.Name].NotShared
 	if len(r.Memory[s.Name].Leaks) == 0 {
 		in.Kills = scale.Kills
@@ -71,9 +71,24 @@ func (r *round) holdsCount(s state.Service) bool {
 // crowded reports whether the CPU is full on every host that could take another
 // instance of a service or has one parked.
 func (r *round) crowded(s state.Service) bool {
-	if !r.free.anyFull() {
-		return false
+	return r.free.anyFull() && r.onEveryHost(s, r.free.isFull)
+}
+
+// slowedByHosts reports whether a service has slowed down on hosts without spare CPU. Other processes do not block every
+// scale-out, because they may have a low priority or leave the instances all that they need.
+func (r *round) slowedByHosts(s state.Service, in autoscale.Input) bool {
+	isExhausted := func(host string) bool { return r.Hosts[host].exhausted() }
+	for host := range r.Hosts {
+		if isExhausted(host) {
+			return r.onEveryHost(s, isExhausted) && in.HasSlowed()
+		}
 	}
+	return false
+}
+
+// onEveryHost reports whether some host could take another instance of a service or has one parked, and whether
+// isFull holds for every such host.
+func (r *round) onEveryHost(s state.Service, isFull func(host string) bool) bool {
 	parked := map[string]bool{}
 	for i := range r.Cluster.InRole(s.Name, state.RoleSpare) {
 		parked[i.Host] = parked[i.Host] || (i.Phase == state.Parked && i.Revision == s.Hash)
@@ -84,7 +99,7 @@ func (r *round) crowded(s state.Service) bool {
 		if room.lacks(s, home) != "" && !parked[name] {
 			continue
 		}
-		if full = room.Full; !full {
+		if full = isFull(name); !full {
 			return false
 		}
 	}

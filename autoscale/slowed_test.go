@@ -1,0 +1,43 @@
+package autoscale
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The load fills four instances, until other processes take the CPU and every request takes longer.
+func TestStarvedInstancesAreNotMultiplied(t *testing.T) {
+	const starvedAt = 120
+	eachSite(t, 0.03, func(seed uint64) (*siteRun, string) {
+		s := poolSite(seed)
+		s.policy.Min, s.count, s.othersFill = 6, 6, true
+		s.rate, s.takes = always(88), during(starvedAt, math.MaxInt, 0.18*float64(2+seed%4), 0.18)
+		r, why := s.run(starvedAt+600), s.run(starvedAt+120).last.Sentence("it")
+		if before, most := r.counts[starvedAt-1], slices.Max(r.counts); most > before || !strings.Contains(why, "no host has spare CPU") {
+			return r, fmt.Sprintf("from %d to %d; %s", before, most, why)
+		}
+		return r, ""
+	})
+}
+
+// A job with a low priority fills the host, but leaves the instances all that they need.
+func TestLoadAddsInstancesBesideAHarmlessJob(t *testing.T) {
+	for name, rate := range map[string]func(int) float64{"a step": during(120, math.MaxInt, 80, 13.4), "a ramp": rising(13.4, 80)} {
+		t.Run(name, func(t *testing.T) {
+			eachSite(t, 0.03, func(seed uint64) (*siteRun, string) {
+				s := poolSite(seed)
+				s.rate = rate
+				alone := s.run(750).lateFrom(120)
+				s.othersFill = true
+				r := s.run(750)
+				if late := r.lateFrom(120); late > alone+0.02 {
+					return r, fmt.Sprintf("%.1f%% late instead of %.1f%%", 100*late, 100*alone)
+				}
+				return r, ""
+			})
+		})
+	}
+}
