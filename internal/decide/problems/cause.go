@@ -30,7 +30,8 @@ func (v View) attribute(all []Problem) {
 	}
 	// The order of the kinds selects the nearest of several possible causes.
 	kinds := []Key{
-		StorageMissing, DataRewound, AdoptionPending, EngineDown, HostLost, HostDisk, NginxDown, DatabaseLocked, ConnectionsHigh, ServiceDown, Overloaded,
+		StorageMissing, DataRewound, AdoptionPending, EngineDown, HostLost, HostDisk, NginxDown, DatabaseLocked, ConnectionsHigh, ServiceDown,
+		HostCPU, Overloaded,
 	}
 	for _, kind := range kinds {
 		for c, cause := range all {
@@ -114,6 +115,8 @@ func (v View) explains(cause, p Problem) bool {
 		return (p.Key == NginxOutdated || p.Key == CannotSleep) && p.Subject == cause.Subject
 	case HostLost:
 		return v.followsLoss(p, cause, host)
+	case HostCPU:
+		return v.followsStarvation(p, cause, host)
 	case HostDisk:
 		const full = 0.99
 		writes := v.definition(p.Service).Stateful && v.runsOn(p.Service, host)

@@ -160,10 +160,14 @@ func hostUsageProblems(v View) (all []Problem) {
 			{HostDisk, disk, f.Use.Disk, "free up space, for example with docker image prune; a full disk prevents starts and backups"},
 		} {
 			if above := RuleOf(v.Cluster.Spec, figure.key).Above; above > 0 && figure.use >= above {
-				all = append(all, Problem{
+				p := Problem{
 					Key: figure.key, Severity: state.SeverityWarning, Subject: AboutHost.Subject(host),
 					Summary: fmt.Sprintf("%s uses %.0f%% of its %s", host, 100*figure.use, figure.name), Hint: figure.hint,
-				})
+				}
+				if p.Key == HostCPU {
+					p = v.blameOtherProcesses(p, host)
+				}
+				all = append(all, p)
 			}
 		}
 		if f.Stalled != "" {

@@ -102,7 +102,7 @@ func Find(v View) []Problem {
 		if p.Key == CrashLoop && missing[p.Subject] {
 			continue // covered by the other problem
 		}
-		if RuleOf(v.Cluster.Spec, p.Key).Measured && !v.cannotWait(p) {
+		if RuleOf(v.Cluster.Spec, p.Key).Measured && !v.cannotWait(p, now) {
 			found[state.Alert{Key: string(p.Key), Subject: p.Subject}.ID()] = p
 			continue
 		}

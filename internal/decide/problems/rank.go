@@ -54,7 +54,7 @@ func (v View) layerOf(p Problem) layer {
 		return layerQuorum
 	case HostLost:
 		return layerHost
-	case EngineDown, NginxDown, NginxOutdated, LoopStalled, HostDisk:
+	case EngineDown, NginxDown, NginxOutdated, LoopStalled, HostDisk, HostCPU:
 		return layerSystem
 	case StorageMissing, DataRewound, DatabaseDown, DatabaseLocked, ConnectionsHigh:
 		return layerData

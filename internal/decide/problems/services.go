@@ -312,6 +312,13 @@ func atMax(v View, name string) []Problem {
 			Hint:    capacityHint(v.Cluster, "add a host or use larger hosts; supervisord ps shows CPU usage by instance"),
 		}}
 	}
+	if d.Reason == autoscale.ReasonHostFull && d.Basis.Waiting > 0 {
+		return []Problem{{
+			Key: HostFull, Severity: state.SeverityWarning, Subject: AboutService.Subject(name),
+			Summary: fmt.Sprintf("requests to %s are waiting, and no host has spare CPU", name),
+			Hint:    capacityHint(v.Cluster, "add a host or use larger hosts; supervisord ps shows CPU usage by instance"),
+		}}
+	}
 	if d.Reason == autoscale.ReasonBottleneck {
 		return []Problem{{
 			Key: Bottleneck, Severity: state.SeverityWarning, Subject: AboutService.Subject(name),
@@ -392,13 +399,16 @@ func (v View) lingering(a state.Alert) string {
 	return a.Summary
 }
 
-// cannotWait reports whether a problem must be shown although its alert is not due yet. That is the case if at
-// least one request a second fails, errors have lasted long enough to be recorded, and either most requests fail
-// or a host was just lost.
-func (v View) cannotWait(p Problem) bool {
+// cannotWait reports whether a problem must be shown although its alert is not due yet. It must have lasted long
+// enough to be recorded. A full CPU is then shown if it explains another of all current problems. Errors are shown if at
+// least one request a second fails, and either most requests fail or a host was just lost.
+func (v View) cannotWait(p Problem, all []Problem) bool {
 	_, recorded := v.Cluster.Onsets.Get(p.ID())
-	if _, raised := v.Cluster.Alerts.Get(p.ID()); p.Key != ErrorRatio || raised || !recorded {
+	if _, raised := v.Cluster.Alerts.Get(p.ID()); raised || !recorded {
 		return false
+	}
+	if p.Key != ErrorRatio {
+		return p.Key == HostCPU && slices.ContainsFunc(all, func(symptom Problem) bool { return symptom.Cause == p.ID() })
 	}
 	r := traffic.RatesOf(v.Cluster, v.Samples, p.Service)
 	return r.Errors >= 1 && (r.Errors > r.Requests/2 || v.hasJustLostHost())
