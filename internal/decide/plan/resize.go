@@ -45,9 +45,6 @@ func (r *round) adjustable(s state.Service, i state.Instance) bool {
 	if i.Revision == s.Hash || i.Phase != state.Ready || i.IsAdopted() {
 		return false
 	}
-	if room, ok := r.free[i.Host]; !ok || growth(r.Cluster, s, i.Host) > max(0, room.available(s.Project)) {
-		return false
-	}
 	key := [2]string{i.Revision, s.Hash}
 	fits, known := r.fits[key]
 	if !known {
@@ -55,7 +52,9 @@ func (r *round) adjustable(s state.Service, i state.Instance) bool {
 		fits = ok && state.OnlyLimits(was, s)
 		r.fits[key] = fits
 	}
-	return fits
+	// growth visits every instance, so it comes last.
+	room, hasRoom := r.free[i.Host]
+	return fits && hasRoom && growth(r.Cluster, s, i.Host) <= max(0, room.available(s.Project))
 }
 
 // growth returns how much more memory a service reserves on a host once all of its instances
