@@ -70,9 +70,9 @@ type listed struct {
 	first, at time.Time
 }
 
-// longestListed limits the age of a scan, because the counters miss a listening socket that replaces another. So
-// does half of the container's age, because that happens mostly during a start.
-const longestListed = 10 * time.Second
+// A scan expires, because the counters miss a listening socket that replaces another. That happens mostly during a
+// start, so a scan lasts for half of the container's age, within these limits.
+const shortestListed, longestListed = time.Second, 10 * time.Second
 
 // Ports is like Listening. The caller must not change the result.
 func (l *Listeners) Ports(pid int) ([]int, error) {
@@ -86,7 +86,7 @@ func (l *Listeners) ports(proc string, now time.Time) ([]int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	last, isKnown := l.known[proc]
-	if isKnown && now.Sub(last.at) < min(longestListed, now.Sub(last.first)/2) {
+	if isKnown && now.Sub(last.at) < min(longestListed, max(shortestListed, now.Sub(last.first)/2)) {
 		// The scan reports why a container is unreadable.
 		if sockets, err := unconnectedSockets(proc); err == nil && sockets == last.sockets {
 			return last.ports, nil
