@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -43,6 +44,22 @@ backend-3 | 2026-03-01T12:00:22Z GET /x 500
 				t.Errorf("%d\n%s\nwant\n%s", w.Code, w.Body, c.want)
 			}
 		})
+	}
+}
+
+// flushCounter counts the flushes of a response, each of which costs both sides a system call.
+type flushCounter struct {
+	*httptest.ResponseRecorder
+	flushes int
+}
+
+func (w *flushCounter) Flush() { w.flushes++ }
+
+func TestExistingLogLinesAreSentTogether(t *testing.T) {
+	w := &flushCounter{ResponseRecorder: httptest.NewRecorder()}
+	handler(apitest.Example()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1:9370/v1/logs/backend", nil))
+	if lines := strings.Count(w.Body.String(), "\n"); lines != 9 || w.flushes != 2 {
+		t.Errorf("%d lines in %d flushes, want 9 lines after the headers:\n%s", lines, w.flushes, w.Body)
 	}
 }
 

@@ -78,15 +78,19 @@ func (o *lineWriter) line(l logLine) error {
 	return o.flush()
 }
 
-// existing is like line, but holds the line until endExisting if the request has a limit.
+// existing is like line, but buffers the line. If the request has a limit, it holds the line until endExisting.
 func (o *lineWriter) existing(l logLine) error {
-	if o.request.limit == 0 || l.notice {
+	if l.notice {
 		return o.line(l)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.selects(&l) {
 		return nil
+	}
+	if o.request.limit == 0 {
+		o.print(l)
+		return o.cancelAfter(o.out.err)
 	}
 	o.held, o.heldBytes = append(o.held, l), o.heldBytes+len(l.text)
 	for len(o.held) > o.request.limit || o.heldBytes > maxHeldBytes {
@@ -153,8 +157,10 @@ func (o *lineWriter) printJSON(e logEntry) {
 	o.out.printf("%s\n", text)
 }
 
-func (o *lineWriter) flush() error {
-	err := o.out.flush()
+func (o *lineWriter) flush() error { return o.cancelAfter(o.out.flush()) }
+
+// cancelAfter cancels the response if a write has failed, and returns the error.
+func (o *lineWriter) cancelAfter(err error) error {
 	if err != nil {
 		o.cancel()
 	}
