@@ -64,6 +64,8 @@ const (
 	responseHeaderTimeout = 15 * time.Second
 	// maxResponse limits the size of a response body.
 	maxResponse = 64 << 20
+	// writeBuffer holds a chunk of a streamed request with its framing, which then needs one write instead of three.
+	writeBuffer = 64 << 10
 )
 
 // NewClient returns a client for t. It does not connect yet. Close releases the
@@ -75,7 +77,7 @@ func NewClient(t Target) (*Client, error) {
 		return nil, errors.New("the API token has several lines: expected only the token")
 	}
 	dialer := &net.Dialer{Timeout: dialWithin}
-	transport := &http.Transport{ResponseHeaderTimeout: responseHeaderTimeout, DialContext: dialer.DialContext}
+	transport := &http.Transport{ResponseHeaderTimeout: responseHeaderTimeout, WriteBufferSize: writeBuffer, DialContext: dialer.DialContext}
 	c.http = &http.Client{Transport: transport}
 	if t.URL == "" {
 		c.where = t.Socket

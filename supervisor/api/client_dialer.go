@@ -22,6 +22,7 @@ type Dialer interface {
 func NewClientWithDialer(where string, d Dialer) *Client {
 	transport := &http.Transport{
 		ResponseHeaderTimeout: responseHeaderTimeout,
+		WriteBufferSize:       writeBuffer,
 		DialContext:           func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Dial(ctx) },
 	}
 	return &Client{base: &url.URL{Scheme: "http", Host: "localhost"}, http: &http.Client{Transport: transport}, where: where, dialer: d}

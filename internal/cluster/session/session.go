@@ -118,6 +118,8 @@ type Writer struct {
 	mu    sync.Mutex
 	to    io.Writer
 	flush func() error
+	// encoded is the buffer for a frame.
+	encoded []byte
 }
 
 // NewWriter returns a Writer. It calls flush, which may be nil, to send what it
@@ -131,10 +133,9 @@ func (w *Writer) Frame(f Frame) error {
 	for {
 		part := f.Data[:min(len(f.Data), maxFrame)]
 		f.Data = f.Data[len(part):]
-		frame := make([]byte, 5, 5+len(part))
-		frame[0] = byte(f.Kind)
-		binary.BigEndian.PutUint32(frame[1:], uint32(len(part)))
-		if _, err := w.to.Write(append(frame, part...)); err != nil {
+		head := binary.BigEndian.AppendUint32(append(w.encoded[:0], byte(f.Kind)), uint32(len(part)))
+		w.encoded = append(head, part...)
+		if _, err := w.to.Write(w.encoded); err != nil {
 			return err
 		}
 		if len(f.Data) == 0 {

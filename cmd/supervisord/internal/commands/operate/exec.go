@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -155,14 +156,13 @@ func run(ctx context.Context, client *api.Client, e cli.Env, t *terminals, o ses
 }
 
 // maxInput is the size of each read.
-const maxInput = 32 << 10
+const maxInput = 256 << 10
 
 // read forwards input as frames, followed by an end-of-input frame.
 func read(ctx context.Context, from io.Reader, in chan<- session.Frame) error {
-	for {
-		p := make([]byte, maxInput)
+	for p := make([]byte, maxInput); ; {
 		n, err := from.Read(p)
-		if n > 0 && !send(ctx, in, session.Frame{Kind: session.FrameInput, Data: p[:n]}) {
+		if n > 0 && !send(ctx, in, session.Frame{Kind: session.FrameInput, Data: bytes.Clone(p[:n])}) {
 			return nil
 		}
 		if errors.Is(err, io.EOF) {
