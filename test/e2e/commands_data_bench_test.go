@@ -226,8 +226,8 @@ func (s storeBench) backup(args ...string) {
 	}
 }
 
-// BenchmarkCommandsOnData times the commands that handle stored data, beside each store's own tools.
-func BenchmarkCommandsOnData(b *testing.B) {
+// timeDataCommands times the commands that handle stored data, beside each store's own tools.
+func timeDataCommands(b *testing.B) {
 	for _, store := range []timedStore{timedPostgres(), timedMariaDB(), timedRedis(), timedFiles()} {
 		b.Run(store.name, func(b *testing.B) {
 			for _, shape := range store.shapes {
