@@ -52,27 +52,26 @@ func TestRemovalsHaveUpgradeSteps(t *testing.T) {
 	}
 }
 
-const stepsHeading = "### Upgrade steps"
+const stepsHeading = "## Upgrade steps"
 
 // hasUpgradeStep reports whether an upgrade step in the changelog covers an entry of a list. A step ends with
 // the entries that it covers, each as <!-- removes: ENTRY -->. An ENTRY that ends in * is a prefix.
 func hasUpgradeStep(changelog, entry string) bool {
 	marker := regexp.MustCompile(`<!-- removes: (.+?) -->`)
-	for _, section := range strings.Split(changelog, stepsHeading)[1:] {
-		steps, _, _ := strings.Cut(section, "\n#")
-		for _, match := range marker.FindAllStringSubmatch(steps, -1) {
-			prefix, isPrefix := strings.CutSuffix(match[1], "*")
-			if entry == match[1] || (isPrefix && strings.HasPrefix(entry, prefix)) {
-				return true
-			}
+	_, steps, _ := strings.Cut(changelog, "\n"+stepsHeading+"\n")
+	steps, _, _ = strings.Cut(steps, "\n## ")
+	for _, match := range marker.FindAllStringSubmatch(steps, -1) {
+		prefix, isPrefix := strings.CutSuffix(match[1], "*")
+		if entry == match[1] || (isPrefix && strings.HasPrefix(entry, prefix)) {
+			return true
 		}
 	}
 	return false
 }
 
 func TestOnlyUpgradeStepsCoverRemovals(t *testing.T) {
-	const changelog = "## 2.0\n\n### Upgrade steps\n\n- Pass the flag. <!-- removes: ps --old --> <!-- removes: Status.outside* -->\n\n" +
-		"### Changed\n\n- A flag is gone. <!-- removes: ps --other -->\n"
+	const changelog = "## 2.0\n\n- A flag is gone. <!-- removes: ps --other -->\n\n" +
+		"## Upgrade steps\n\n### From 1.0\n\n- Pass the flag. <!-- removes: ps --old --> <!-- removes: Status.outside* -->\n"
 	for entry, want := range map[string]bool{"ps --old": true, "Status.outside.name": true, "ps --older": false, "ps --other": false} {
 		if got := hasUpgradeStep(changelog, entry); got != want {
 			t.Errorf("%q has a step: %t, want %t", entry, got, want)
