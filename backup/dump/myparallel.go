@@ -16,7 +16,8 @@ import (
 const (
 	// mySerialBytes is the amount of each table's statements that the main client loads alone.
 	mySerialBytes = 2 << 20
-	// myLargeStatement is the size from which a statement runs alone, because of the memory that it needs.
+	// myLargeStatement is the size from which a statement runs alone on the main client. A client retains the
+	// memory for its largest statement until it exits.
 	myLargeStatement = 4 << 20
 	// myClientMemory is what a client and its connection need for a statement, and myServerMemory is what a
 	// server needs in addition to its buffer pool.
@@ -37,6 +38,8 @@ type myParallel struct {
 	// active is the number of clients that load the table, and turn is the index of the current statement's client.
 	active, turn              int
 	tableBytes, statementSize int
+	// held is the current statement if it is for an extra client, which gets it only once its size is known.
+	held []byte
 }
 
 // loadParallel loads a dump into a database.
@@ -71,13 +74,11 @@ func (p *myParallel) load(ctx context.Context, dump *confined) error {
 				return err
 			}
 		}
-		p.tableBytes += len(text)
-		if p.statementSize += len(text); p.statementSize > myLargeStatement {
-			if err := p.awaitAll(); err != nil {
-				return err
-			}
+		if p.table == "" && bytes.Contains(text, []byte(" WITHOUT OVERLAPS")) {
+			// Such a key takes gap locks, and the catalog of most servers does not show it.
+			p.mostClients = 1
 		}
-		if _, err := p.clients[p.turn].Write(text); err != nil {
+		if err := p.write(text); err != nil {
 			return err
 		}
 		for _, b := range text[max(0, len(text)-len(ending)):] {
@@ -87,7 +88,28 @@ func (p *myParallel) load(ctx context.Context, dump *confined) error {
 	if !errors.Is(dump.err, io.EOF) {
 		return fmt.Errorf("read input: %w", dump.err)
 	}
-	return nil
+	return p.sendHeld()
+}
+
+// write adds text to the current statement.
+func (p *myParallel) write(text []byte) error {
+	p.tableBytes += len(text)
+	if p.statementSize += len(text); p.statementSize > myLargeStatement {
+		if err := p.awaitAll(); err != nil {
+			return err
+		}
+		p.turn = 0
+	}
+	if p.held = append(p.held, text...); p.turn > 0 {
+		return nil
+	}
+	return p.sendHeld()
+}
+
+func (p *myParallel) sendHeld() error {
+	_, err := p.clients[p.turn].Write(p.held)
+	p.held = p.held[:0]
+	return err
 }
 
 // startStatement selects the client for the statement that starts with text.
@@ -126,6 +148,9 @@ func (p *myParallel) endStatement(moreRows bool) error {
 	if p.statementSize = 0; p.active == 1 {
 		return nil
 	}
+	if err := p.sendHeld(); err != nil {
+		return err
+	}
 	if err := p.clients[p.turn].request("''"); err != nil || (moreRows && !large) {
 		return err
 	}
@@ -141,47 +166,58 @@ func (p *myParallel) awaitAll() error {
 	return nil
 }
 
-// myLoadFacts describes the main client's session, its server and a table.
-type myLoadFacts struct {
-	// Unordered is 1 if the table is the same in whichever order its rows arrive, and its inserts take no gap locks.
-	Unordered                   int
-	Mode, Zone, Names, Collate  string
-	Unique                      int
-	Connections, Limit, Buffers int64
-}
-
-// myLoadFactsOf returns an expression for myLoadFacts.
-func myLoadFactsOf(table string) string {
+// myUnordered returns an expression that is 1 if a table is the same in whichever order its rows arrive, and its
+// inserts take no gap locks.
+func myUnordered(table string) string {
 	where := " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = " + quoteMy(table)
-	return `JSON_OBJECT('unordered', IF(@@foreign_key_checks = 0
+	return `IF(@@foreign_key_checks = 0
 	AND (SELECT MIN(ENGINE = 'InnoDB' AND TABLE_TYPE = 'BASE TABLE') FROM information_schema.TABLES` + where + `)
-	AND (SELECT MAX(INDEX_NAME = 'PRIMARY') AND MIN(INDEX_TYPE = 'BTREE') FROM information_schema.STATISTICS` + where + `), 1, 0),
-	'mode', @@sql_mode, 'zone', @@time_zone, 'names', @@character_set_client, 'collate', @@collation_connection,
-	'unique', IF(@@unique_checks, 1, 0), 'connections', (SELECT COUNT(*) FROM information_schema.PROCESSLIST),
-	'limit', @@max_connections, 'buffers', @@innodb_buffer_pool_size)`
+	AND (SELECT MAX(INDEX_NAME = 'PRIMARY') AND MIN(INDEX_TYPE = 'BTREE') FROM information_schema.STATISTICS` + where + `), 1, 0)`
 }
 
-// settings returns the statements that give another client the settings of the main client.
+// myLoadFacts describes the main client's session and its server.
+type myLoadFacts struct {
+	Mode, Zone, Names, Collate string
+	Unique                     int
+	// Connections and Limit are the server's, and Own and OwnLimit are the account's. An OwnLimit of 0 means no limit.
+	Connections, Limit, Own, OwnLimit int64
+	Buffers                           int64
+}
+
+// myLoadFactsQuery is an expression for myLoadFacts. It fails on a server without InnoDB.
+const myLoadFactsQuery = `JSON_OBJECT('mode', @@sql_mode, 'zone', @@time_zone, 'names', @@character_set_client,
+	'collate', @@collation_connection, 'unique', IF(@@unique_checks, 1, 0),
+	'connections', (SELECT COUNT(*) FROM information_schema.PROCESSLIST), 'limit', @@max_connections,
+	'own', (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = SUBSTRING_INDEX(USER(), '@', 1)),
+	'ownLimit', @@max_user_connections, 'buffers', @@innodb_buffer_pool_size)`
+
+// settings returns the statements that give another client the settings of the main client. That client must
+// stay connected while the main client loads large statements.
 func (f myLoadFacts) settings() string {
-	return fmt.Sprintf("SET NAMES %s COLLATE %s;\nSET time_zone = %s, unique_checks = %d, foreign_key_checks = 0, sql_mode = %s;\n",
+	return fmt.Sprintf("SET NAMES %s COLLATE %s;\nSET wait_timeout = 86400;\n"+
+		"SET time_zone = %s, unique_checks = %d, foreign_key_checks = 0, sql_mode = %s;\n",
 		quoteMy(f.Names), quoteMy(f.Collate), quoteMy(f.Zone), f.Unique, quoteMy(f.Mode))
 }
 
 // clients returns the number of clients for the table. They leave half of the free connections and memory to the application.
 func (f myLoadFacts) clients(m memory, most int) int {
-	if f.Unordered != 1 {
-		return 1
+	free := f.Limit - f.Connections
+	if f.OwnLimit > 0 {
+		free = min(free, f.OwnLimit-f.Own)
 	}
-	return int(max(1, min(int64(most), 1+(f.Limit-f.Connections)/2, m.budget(f.Buffers+myServerMemory)/myClientMemory)))
+	return int(max(1, min(int64(most), 1+free/2, m.budget(f.Buffers+myServerMemory)/myClientMemory)))
 }
 
 // spread prepares more clients for the rest of the table's rows.
 func (p *myParallel) spread(ctx context.Context) error {
+	if unordered, err := p.clients[0].ask("", myUnordered(unquoteName(p.table))); err != nil || unordered != "1" {
+		return err
+	}
 	m, err := p.memory(ctx)
 	if err != nil {
 		return err
 	}
-	response, err := p.clients[0].ask("", myLoadFactsOf(unquoteName(p.table)))
+	response, err := p.clients[0].ask("", myLoadFactsQuery)
 	if err != nil {
 		return err
 	}
