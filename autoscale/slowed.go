@@ -1,5 +1,7 @@
 package autoscale
 
+import "time"
+
 // HasSlowed reports whether the service seems to need more instances because each does less than before, rather than
 // because it gets more requests. On a host that other processes fill, the instances are then starved of CPU.
 func (in Input) HasSlowed() bool {
@@ -14,5 +16,26 @@ func (in Input) HasSlowed() bool {
 		// The queue may return, and its rate says little until then.
 		return t.usable != t.confirmed
 	}
-	return o.from == 0 || o.mean < (1-tolerance)*max(o.carried, c.queues.rate(0, o.from))
+	isYoung := c.h.newest().At.Sub(c.h.frames[0].At) < in.Policy.Span()-lateFrames*c.h.every
+	if isYoung && o.from < c.h.count(leastSpan) {
+		// The history has no calm period to compare with.
+		return false
+	}
+	if o.from == 0 {
+		// The queue has outlasted the history.
+		return true
+	}
+	return !c.h.hasRisenAt(o.from) && o.mean < (1-tolerance)*max(o.carried, c.queues.rate(0, o.from))
+}
+
+// hasRisenAt reports whether requests have arrived much faster since frame i, which is not the first, than before it.
+func (h *history) hasRisenAt(i int) bool {
+	mean := func(frames []Frame) (rate float64) {
+		for n := range frames {
+			rate += frames[n].Use[Requests] / float64(len(frames))
+		}
+		return rate
+	}
+	calm := max(1, i-h.count(queueProof))
+	return mean(h.frames[i:]) > surgeRise*mean(h.frames[max(0, calm-h.count(time.Minute)):calm])
 }

@@ -41,3 +41,29 @@ func TestLoadAddsInstancesBesideAHarmlessJob(t *testing.T) {
 		})
 	}
 }
+
+// In each case, the instances serve no more than they seemed to before, although the job takes nothing from them.
+func TestOverloadBesideAHarmlessJobIsNoStarvation(t *testing.T) {
+	for name, overload := range map[string]func(*site){
+		"from the first sample": func(s *site) { s.rate = always(80) },
+		"after three seconds":   func(s *site) { s.rate = during(3, math.MaxInt, 80, 13.4) },
+		"with slower requests": func(s *site) {
+			s.rate, s.takes = during(stepAt, math.MaxInt, 60, 15), during(stepAt, math.MaxInt, 0.36, 0.18)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachSite(t, 0.03, func(seed uint64) (*siteRun, string) {
+				const lasts = 2 * stepAt
+				s := poolSite(seed)
+				overload(&s)
+				alone := s.run(lasts).counts[lasts-1]
+				s.othersFill = true
+				r := s.run(lasts)
+				if alone > s.count && slices.Max(r.counts) == s.count {
+					return r, fmt.Sprintf("%d instances instead of %d; %s", s.count, alone, r.last.Sentence("it"))
+				}
+				return r, ""
+			})
+		})
+	}
+}
