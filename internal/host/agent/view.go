@@ -83,13 +83,13 @@ func (v *view) get(instance string) (Container, bool) {
 }
 
 // list records a full list that was requested at the time asked. Updates after
-// that time take precedence over the list.
+// that time take precedence over the list, which a busy Docker may take long to deliver.
 func (v *view) list(containers []Container, asked, now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	fresh := map[string]seen{}
 	for _, c := range containers {
-		if at, gone := v.removed[c.ID]; gone && now.Sub(at) < settling {
+		if at, gone := v.removed[c.ID]; gone && asked.Sub(at) < settling {
 			continue
 		}
 		was, known := v.containers[c.ID]
@@ -106,12 +106,12 @@ func (v *view) list(containers []Container, asked, now time.Time) {
 		fresh[c.ID] = seen{v.withEnd(c), was.added, was.news}
 	}
 	for id, c := range v.containers {
-		if _, listed := fresh[id]; !listed && now.Sub(c.added) < settling {
+		if _, listed := fresh[id]; !listed && asked.Sub(c.added) < settling {
 			fresh[id] = c
 		}
 	}
 	v.containers, v.synced, v.due = fresh, true, now.Add(relistEvery)
-	v.forget(now)
+	v.forget(asked)
 }
 
 // listBy requests a list no later than at.

@@ -126,6 +126,17 @@ func TestViewKnowsNothingBeforeTheFirstList(t *testing.T) {
 	}
 }
 
+func TestSlowListLosesNoNewContainer(t *testing.T) {
+	v := newView()
+	v.list([]Container{up("old")}, at(0), at(0))
+	v.put(up("new"), at(2))
+	v.remove("old", at(2))
+	v.list([]Container{up("old")}, at(1), at(1).Add(2*settling))
+	if here, _ := v.local("a", at(1).Add(2*settling)); len(here.Containers) != 1 || here.Containers[0].ID != "new" {
+		t.Errorf("got %+v, want only the container that started after the list was requested", here.Containers)
+	}
+}
+
 func TestViewSaysWhenAListIsDue(t *testing.T) {
 	v := newView()
 	if !v.listDue(at(0)) {
