@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/base/ctxtime"
@@ -10,9 +11,8 @@ import (
 
 // Launch pacing. Docker creates and starts one container in about 260ms, but
 // three concurrent launches each take twice as long. An overloaded service is
-// waiting for the first new instance, so launches are staggered and overlap
-// only as far as that barely delays the first. More than maxLaunches concurrent
-// launches only slow Docker down.
+// waiting for the first new instance, so each launch in progress gets a head start
+// on the next. More than maxLaunches concurrent launches only slow Docker down.
 const (
 	maxLaunches = 6
 	headStart   = 250 * time.Millisecond
@@ -24,6 +24,8 @@ type starter struct {
 	// line holds the time of the last launch. The goroutine that receives it
 	// goes next.
 	line chan time.Time
+	// running counts the launches in progress.
+	running atomic.Int64
 
 	mu sync.Mutex
 	// gates admits one launch per service to the line, so that services
@@ -65,15 +67,17 @@ func (s *starter) turn(ctx context.Context, service string) (done func(), err er
 	release := func() { <-s.slots }
 	select {
 	case last := <-s.line:
-		err := ctxtime.Sleep(ctx, time.Until(last.Add(headStart)))
-		s.line <- time.Now()
-		if err != nil {
-			release()
-			return nil, err
+		defer func() { s.line <- time.Now() }()
+		for n := int64(1); n <= s.running.Load() && err == nil; n++ {
+			err = ctxtime.Sleep(ctx, time.Until(last.Add(time.Duration(n)*headStart)))
 		}
 	case <-ctx.Done():
-		release()
-		return nil, ctx.Err()
+		err = ctx.Err()
 	}
-	return release, nil
+	if err != nil {
+		release()
+		return nil, err
+	}
+	s.running.Add(1)
+	return func() { s.running.Add(-1); release() }, nil
 }

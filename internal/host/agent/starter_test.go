@@ -7,29 +7,50 @@ import (
 	"time"
 )
 
+// launchFor holds a turn for some time, and returns when the turn began.
+func launchFor(t *testing.T, s *starter, service string, takes time.Duration) time.Time {
+	done, err := s.turn(t.Context(), service)
+	if err != nil {
+		t.Error(err)
+		return time.Time{}
+	}
+	defer done()
+	defer time.Sleep(takes)
+	return time.Now()
+}
+
 func TestALaunchDoesNotWaitBehindAllOfAnotherService(t *testing.T) {
+	const takes = headStart + time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		s, began := newStarter(), time.Now()
-		launch := func(service string) {
-			done, err := s.turn(t.Context(), service)
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			done()
-		}
 		var workers sync.WaitGroup
 		for range 20 {
-			workers.Go(func() { launch("worker") })
+			workers.Go(func() { launchFor(t, s, "worker", takes) })
 		}
 		synctest.Wait()
-		launch("web")
-		if waited := time.Since(began); waited != 2*headStart {
+		if waited := launchFor(t, s, "web", takes).Sub(began); waited != 2*headStart {
 			t.Errorf("it waited for %s, want two turns", waited)
 		}
 		workers.Wait()
-		if took := time.Since(began); took != 20*headStart {
+		if took := time.Since(began); took != 20*headStart+takes {
 			t.Errorf("all took %s, want no pause between turns", took)
 		}
+	})
+}
+
+func TestEachLaunchInProgressGetsAHeadStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := newStarter(), time.Now()
+		launchFor(t, s, "quick", 0)
+		var slow sync.WaitGroup
+		for _, turns := range []time.Duration{0, 1, 3, 6} {
+			slow.Go(func() {
+				if waited := launchFor(t, s, "slow", time.Minute).Sub(began); waited != turns*headStart {
+					t.Errorf("it waited for %s, want %d turns", waited, turns)
+				}
+			})
+			synctest.Wait()
+		}
+		slow.Wait()
 	})
 }
