@@ -93,6 +93,11 @@ func (c *evaluation) scaleOut(votes []vote) {
 		if !v.exact || p.MaxStep != defaultOutStep() {
 			d.limit(ReasonMaxStep, min(d.To, d.From+p.MaxStep.from(d.From)))
 		}
+		if v.serves > 0 && c.capacity.queueFrom == len(c.queues.frames)-1 {
+			// One sample may be a burst. Docker starts no more than these before the next sample.
+			const startable = 3
+			d.limit(ReasonMaxStep, min(d.To, d.From+max(startable, d.From)))
+		}
 		if d.Reason = ReasonAboveThreshold; v.saturated {
 			d.Reason = ReasonSaturated
 		}
