@@ -12,6 +12,9 @@ type Sample struct {
 	// Throttled is the fraction of scheduling periods since the previous sample
 	// in which the CPU limit throttled the instance.
 	Throttled float64 `json:"throttled"`
+	// CPUWait is the fraction of the time since the previous sample in which one of the instance's threads waited for
+	// a core. It is 0 if the kernel has no pressure stall information for the container.
+	CPUWait float64 `json:"cpu_wait,omitzero"`
 	// CheckCPU is the part of the CPU utilization that the container's health check caused.
 	CheckCPU float64 `json:"check_cpu,omitzero"`
 	// CPUCores and MemoryBytes are the CPU and memory usage in absolute units.

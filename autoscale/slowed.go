@@ -3,7 +3,7 @@ package autoscale
 import "time"
 
 // HasSlowed reports whether the service seems to need more instances because each does less than before, rather than
-// because it gets more requests. On a host that other processes fill, the instances are then starved of CPU.
+// because it gets more requests. If its instances also wait for cores on full hosts, more of them would not help.
 func (in Input) HasSlowed() bool {
 	// tolerance allows for the noise in a rate of responses.
 	const tolerance = 0.1

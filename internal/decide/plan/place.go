@@ -55,6 +55,8 @@ type HostUse struct {
 	Disk float64
 	// Memory is the measured memory usage.
 	Memory float64
+	// Starved has the service of each instance for which IsStarved holds, in any order.
+	Starved []string
 }
 
 const (

@@ -3,6 +3,7 @@ package plan
 import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/state"
+	"slices"
 )
 
 // scale decides a service's instance count from its load or an operator's hold.
@@ -74,12 +75,22 @@ func (r *round) crowded(s state.Service) bool {
 	return r.free.anyFull() && r.onEveryHost(s, r.free.isFull)
 }
 
-// slowedByHosts reports whether a service has slowed down on hosts without spare CPU. Other processes do not block every
-// scale-out, because they may have a low priority or leave the instances all that they need.
+// IsStarved reports whether an instance waits for a core often enough to serve noticeably less. Its own limit
+// makes it wait too.
+func IsStarved(s autoscale.Sample) bool {
+	const noticeable = 0.25
+	return s.CPUWait-s.Throttled >= noticeable
+}
+
+// slowedByHosts reports whether a service has slowed down because it or a dependency waits for cores, and no host has any
+// to spare. A full host alone proves nothing, because other processes may have a low priority.
 func (r *round) slowedByHosts(s state.Service, in autoscale.Input) bool {
 	isExhausted := func(host string) bool { return r.Hosts[host].exhausted() }
-	for host := range r.Hosts {
-		if isExhausted(host) {
+	isNeeded := func(name string) bool {
+		return name == s.Name || slices.Contains(dependencies(r.Cluster.Spec, s.Name), name)
+	}
+	for host, use := range r.Hosts {
+		if isExhausted(host) && slices.ContainsFunc(use.Starved, isNeeded) {
 			return r.onEveryHost(s, isExhausted) && in.HasSlowed()
 		}
 	}

@@ -13,11 +13,14 @@ func TestScaleOutOnAHostThatOtherProcessesFill(t *testing.T) {
 	for _, tc := range []struct {
 		name                 string
 		host, arrive, served float64
+		starved              string
 		grows                bool
 	}{
-		{"they starve the instance", 1, 20, 12, false},
-		{"the instance is as quick as ever", 1, 60, 25, true},
-		{"the host has CPU left", 0.7, 20, 12, true},
+		{"they starve the instance", 1, 20, 12, "web", false},
+		{"they leave it all that it needs, and a dependency is slow", 1, 20, 12, "", true},
+		{"they starve only an unrelated service", 1, 20, 12, "worker", true},
+		{"the instance is as quick as ever", 1, 60, 25, "web", true},
+		{"the host has CPU left", 0.7, 20, 12, "web", true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := web("v1", 1)
@@ -38,11 +41,19 @@ func TestScaleOutOnAHostThatOtherProcessesFill(t *testing.T) {
 			}
 			d := plan.Round(plan.View{
 				Now: w.now, Cluster: w.Cluster, Frames: func(string) []autoscale.Frame { return frames },
-				Hosts: map[string]plan.HostUse{"a": {CPU: tc.host, Instances: 0.1}},
+				Hosts: map[string]plan.HostUse{"a": {CPU: tc.host, Instances: 0.1, Starved: []string{tc.starved}}},
 			}).Decisions["web"]
 			if d.Changes() != tc.grows || (!tc.grows && d.Reason != autoscale.ReasonHostFull) {
 				t.Error(d.Sentence("web"))
 			}
 		})
+	}
+}
+
+func TestWaitingForTheOwnLimitIsNoStarvation(t *testing.T) {
+	for want, s := range map[bool]autoscale.Sample{true: {CPUWait: 0.6}, false: {CPUWait: 0.6, Throttled: 0.7}} {
+		if plan.IsStarved(s) != want {
+			t.Errorf("%+v: want %t", s, want)
+		}
 	}
 }

@@ -26,6 +26,8 @@ type group struct {
 	memory, stat, limit *file
 	// kernel is memory.kmem.usage_in_bytes in v1, and nil in v2.
 	kernel *file
+	// pressure is cpu.pressure, which v1 has only in its unified hierarchy.
+	pressure *file
 
 	// periodIs caches the v1 quota period, and memoryLimit caches the limit in
 	// bytes, with 0 for none. fresh is the number of readings for which they
@@ -40,7 +42,7 @@ type group struct {
 const limitsEvery = 5
 
 func (g *group) files() []*file {
-	return []*file{g.usage, g.quota, g.period, g.cpu, g.memory, g.stat, g.limit, g.kernel}
+	return []*file{g.usage, g.quota, g.period, g.cpu, g.memory, g.stat, g.limit, g.kernel, g.pressure}
 }
 
 func (g *group) close() {
@@ -68,6 +70,9 @@ func (s *Sampler) open(t Target) (_ *group, err error) {
 	}()
 	m := memberships(string(text))
 	if memory, ok := m["memory"]; ok {
+		if dir, err := locate(filepath.Join(s.cgroup, "unified"), m[""].path, t.Container); err == nil {
+			g.openPressure(dir)
+		}
 		return g, s.openV1(g, t, m, memory)
 	}
 	unified, ok := m[""]
@@ -78,9 +83,24 @@ func (s *Sampler) open(t Target) (_ *group, err error) {
 	if err != nil {
 		return nil, err
 	}
+	g.openPressure(dir)
 	return g, errors.Join(
 		open(&g.cpu, dir, "cpu.stat"), optional(open(&g.quota, dir, "cpu.max")),
 		open(&g.memory, dir, "memory.current"), open(&g.stat, dir, "memory.stat"), optional(open(&g.limit, dir, "memory.max")))
+}
+
+// openPressure leaves g.pressure nil if the kernel was built or booted without pressure stall information. The
+// file is then absent or unreadable.
+func (g *group) openPressure(dir string) {
+	f, err := openFile(filepath.Join(dir, "cpu.pressure"))
+	if err != nil {
+		return
+	}
+	if _, err := f.Read(make([]byte, 1)); err != nil {
+		f.close()
+		return
+	}
+	g.pressure = f
 }
 
 func (s *Sampler) openV1(g *group, t Target, m map[string]membership, memory membership) error {
@@ -192,6 +212,9 @@ func (s *Sampler) readGroup(g *group, now time.Time) (figures, error) {
 		quota, period, _ := bytes.Cut(r.text(g.quota), []byte(" "))
 		f.cpuLimit = ratio(digits(quota), digits(period))
 	}
+	// The first line is "some avg10=0.00 avg60=0.00 avg300=0.00 total=MICROSECONDS".
+	_, total, _ := bytes.Cut(r.text(g.pressure), []byte("total="))
+	f.waited = time.Duration(digits(total)) * time.Microsecond
 	f.MemoryLimit = g.memoryLimit
 	f.Memory = r.number(g.memory)
 	f.Memory -= min(f.Memory, g.caches(&r))

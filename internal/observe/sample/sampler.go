@@ -243,6 +243,8 @@ type figures struct {
 	at    time.Time
 	// cpuLimit is in cores, or 0 for none.
 	cpuLimit float64
+	// waited is the total time in which a thread waited for a core.
+	waited time.Duration
 }
 
 // read reads a container's counters from its cgroup, falling back to the
@@ -309,6 +311,7 @@ func (s *Sampler) advance(e *entry, f figures) (autoscale.Sample, bool) {
 		},
 		CPUCores: cores, MemoryBytes: f.Memory, Queued: e.queue.length, Jobs: e.work.jobs, Sockets: e.work.sockets,
 	}
+	e.sample.CPUWait = min(1, max(0, float64(f.waited-e.last.waited)/float64(elapsed)))
 	e.sample.CheckCPU = e.check.advance(f.CPU-e.last.CPU, e.sample.Use[autoscale.CPU])
 	if periods := f.Periods - e.last.Periods; periods > 0 {
 		e.sample.Throttled = float64(f.Throttled-e.last.Throttled) / float64(periods)

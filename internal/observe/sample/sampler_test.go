@@ -38,6 +38,25 @@ func TestUseIsTheDifferenceOfTwoReadingsAgainstTheLimits(t *testing.T) {
 	}
 }
 
+func TestCPUWaitIsTheContainersPressure(t *testing.T) {
+	hybrid := layouts[1]
+	hybrid.cgroup = strings.Replace(hybrid.cgroup, "0::/", "0::/docker/%s", 1)
+	for dir, l := range map[string]layout{"unified/docker/%s": hybrid, "docker/%s": layouts[5]} {
+		f := newFixture(t, l)
+		s, now := f.sampler(Options{})
+		var got autoscale.Sample
+		for _, total := range []string{"7000000", "7500000"} {
+			*now = now.Add(2 * time.Second)
+			f.set(1, counters{})
+			f.write("cgroup/"+fill(dir, id(1))+"/cpu.pressure", "some avg10=1.00 avg60=0.00 avg300=0.00 total="+total+"\nfull avg10=0.00 total=9\n")
+			got, _ = one(t, s, *now, target(1))
+		}
+		if got.CPUWait != 0.25 {
+			t.Errorf("%s: it waited for %g of the time, want a quarter", l.name, got.CPUWait)
+		}
+	}
+}
+
 func TestLimits(t *testing.T) {
 	// The host has 4 cores and 1 GiB; the container uses 1 core and 256 MiB.
 	for _, tc := range []struct {

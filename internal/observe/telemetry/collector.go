@@ -364,17 +364,24 @@ const hostUseMaxAge = 10 * time.Second
 func (k *Collector) hostUse(c state.Cluster) map[string]plan.HostUse {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	cores := map[string]float64{}
+	cores, starved := map[string]float64{}, map[string][]string{}
 	for id, s := range k.latest {
-		if i, ok := c.Instances.Get(id); ok {
-			cores[i.Host] += s.CPUCores
+		i, ok := c.Instances.Get(id)
+		if !ok {
+			continue
+		}
+		cores[i.Host] += s.CPUCores
+		if plan.IsStarved(s) {
+			starved[i.Host] = append(starved[i.Host], i.Service)
 		}
 	}
 	use := map[string]plan.HostUse{}
 	for name, f := range k.facts {
 		h, ok := c.Hosts.Get(name)
 		if ok && h.CPUs > 0 && k.now().Sub(k.contact[name]) <= hostUseMaxAge {
-			use[name] = plan.HostUse{CPU: f.Use.CPU, Waiting: f.Use.Waiting, Disk: f.Use.Disk, Memory: f.Use.Memory, Instances: cores[name] / h.CPUs}
+			use[name] = plan.HostUse{
+				CPU: f.Use.CPU, Waiting: f.Use.Waiting, Disk: f.Use.Disk, Memory: f.Use.Memory, Instances: cores[name] / h.CPUs, Starved: starved[name],
+			}
 		}
 	}
 	return use
