@@ -78,6 +78,24 @@ func TestChangedPasswordsAreTried(t *testing.T) {
 	}
 }
 
+func TestPasswordIsTriedOnceTheServerIsReady(t *testing.T) {
+	for phase, want := range map[state.Phase]bool{state.Ready: true, state.Starting: false} {
+		c := running(storeWith("postgres", "data", "POSTGRES_PASSWORD=first"))
+		for record := range c.Storage.Values() {
+			record.Served = false
+			c.Storage = c.Storage.Put(record.Key(), record)
+		}
+		for i := range c.Instances.Values() {
+			i.Phase = phase
+			c.Instances = c.Instances.Put(i.ID, i)
+		}
+		denies := func(string, []string, string) (int, error) { return codeDenied, nil }
+		if err := CheckPasswords(c, storeWith("postgres", "data", "POSTGRES_PASSWORD=second"), denies); (err != nil) != want {
+			t.Errorf("%s: got %v, want a rejection: %t", phase, err, want)
+		}
+	}
+}
+
 func TestUncheckedPasswordPassesOnlyInRollback(t *testing.T) {
 	c := running(storeWith("postgres", "data", "POSTGRES_PASSWORD=first"))
 	next := storeWith("postgres", "data", "POSTGRES_PASSWORD=second")
