@@ -25,7 +25,7 @@ const stepThresholds = `min: 2, max: 12, cpu: {scale_out_above: 70%, scale_in_be
 // runtimesStep raises the load of Node.js, Gunicorn and a JVM sixfold at once, in each service's first surge. Each
 // runs with default settings and with thresholds. With -v, it also prints the events after each step.
 func runtimesStep(b *testing.B) {
-	const warmUp, stagger = 15 * time.Second, 20 * time.Second
+	const warmUp, stagger = 15 * time.Second, 15 * time.Second
 	for b.Loop() {
 		dir := b.TempDir()
 		var all []*contestant
