@@ -25,7 +25,7 @@ const stepThresholds = `min: 2, max: 12, cpu: {scale_out_above: 70%, scale_in_be
 // runtimesStep raises the load of Node.js, Gunicorn and a JVM sixfold at once, in each service's first surge. Each
 // runs with default settings and with thresholds. With -v, it also prints the events after each step.
 func runtimesStep(b *testing.B) {
-	const warmUp, stagger = 15 * time.Second, 15 * time.Second
+	const warmUp = 15 * time.Second
 	for b.Loop() {
 		dir := b.TempDir()
 		var all []*contestant
@@ -40,9 +40,9 @@ func runtimesStep(b *testing.B) {
 		s := contest(b, all, fmt.Sprintf(runtimesDatabase, dbtest.PostgresImage(b), dir))
 		var loads sync.WaitGroup
 		for n, c := range all {
-			// The steps follow each other, because concurrent starts would measure the host instead of the rule.
+			// The high loads follow each other, because together they would measure the host instead of the rule.
 			// A step may come at any time between two samples.
-			after := warmUp + time.Duration(n)*stagger + rand.N(time.Second)
+			after := warmUp + time.Duration(n)*(*benchStep) + rand.N(time.Second)
 			loads.Go(func() { s.step(c, after) })
 		}
 		loads.Wait()
