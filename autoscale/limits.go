@@ -76,6 +76,9 @@ func (c *evaluation) scaleOut(votes []vote) {
 	coming := c.Starting > 0 || d.Warming > 0 || c.Ready < c.Desired
 	until := c.LastOut.Add(p.Cooldown)
 	cooldownApplies := p.Cooldown > defaultOutCooldown || (coming && !urgent)
+	// The first sample of a queue may be a burst. Docker starts no more than startable instances before the next.
+	const startable = 3
+	isFirstSample := v.serves > 0 && c.capacity.queueFrom == len(c.queues.frames)-1
 	switch {
 	case v.wanted <= c.Desired:
 		d.hold(ReasonWarmingUp)
@@ -85,6 +88,8 @@ func (c *evaluation) scaleOut(votes []vote) {
 		d.Reason = ReasonStabilizing
 	case d.limit(ReasonAtMax, min(d.To, c.max)):
 		d.Reason = ReasonAtMax
+	case isFirstSample && d.limit(ReasonMaxStep, min(d.To, max(c.Desired, c.Ready+max(startable, c.Ready)))):
+		d.hold(ReasonWarmingUp)
 	case c.Now.Before(until) && cooldownApplies:
 		d.hold(ReasonCooldown)
 		d.Until = until
@@ -92,11 +97,6 @@ func (c *evaluation) scaleOut(votes []vote) {
 		// The default step limits only guesses.
 		if !v.exact || p.MaxStep != defaultOutStep() {
 			d.limit(ReasonMaxStep, min(d.To, d.From+p.MaxStep.from(d.From)))
-		}
-		if v.serves > 0 && c.capacity.queueFrom == len(c.queues.frames)-1 {
-			// One sample may be a burst. Docker starts no more than these before the next sample.
-			const startable = 3
-			d.limit(ReasonMaxStep, min(d.To, d.From+max(startable, d.From)))
 		}
 		if d.Reason = ReasonAboveThreshold; v.saturated {
 			d.Reason = ReasonSaturated

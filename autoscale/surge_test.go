@@ -94,8 +94,15 @@ func TestFirstSampleOfAYoungServicesStepAddsInstances(t *testing.T) {
 	step.Use = Use{CPU: 0.07, Requests: 46.3, InFlight: 33, LatencyP50: 0.18, LatencyP95: 0.31}
 	for _, bands := range []Bands{{}, {CPU: band()}} {
 		in := Input{Now: now(), Policy: Policy{Min: 1, Max: 16, Bands: bands}, Desired: 1, Ready: 1, Frames: repeat(15, calm)}
-		if d := Decide(in.with(newest(1, step))); d.To < 4 {
+		in = in.with(newest(1, step))
+		d := Decide(in)
+		if d.To != 4 {
 			t.Error(d.Sentence("it"))
+		}
+		// The planner runs again as soon as it has committed the count.
+		in.Desired, in.Starting = d.To, d.To-d.From
+		if again := Decide(in); again.Changes() {
+			t.Errorf("on the same sample, %s", again.Sentence("it"))
 		}
 	}
 }
