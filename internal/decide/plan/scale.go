@@ -1,9 +1,10 @@
 package plan
 
 import (
+	"slices"
+
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/state"
-	"slices"
 )
 
 // scale decides a service's instance count from its load or an operator's hold.
