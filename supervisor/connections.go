@@ -16,18 +16,17 @@ import (
 // connections implements agent.Options.Connections. It returns a positive number while a
 // draining instance has connections at either of its addresses, or may still get some.
 func (s *Daemon) connections(published string) (int, error) {
-	if n, err := sample.Connections(published); n > 0 || err != nil {
-		return n, err
-	}
 	containers := s.node.Agent.Containers()
 	at := slices.IndexFunc(containers, func(k agent.Container) bool { return k.Address == published && k.Running })
 	if at < 0 {
-		return 0, nil
+		return sample.Connections(published)
 	}
-	if address := balance.DirectAddressOf(containers[at]); address != "" {
-		if n, err := sample.Connections(address); n > 0 || err != nil {
-			return n, err
-		}
+	addresses := []string{published}
+	if direct := balance.DirectAddressOf(containers[at]); direct != "" {
+		addresses = append(addresses, direct)
+	}
+	if n, err := sample.Connections(addresses...); n > 0 || err != nil {
+		return n, err
 	}
 	c, _ := s.replica.Current()
 	if n, err := forwardedConnections(c, containers[at]); n > 0 || err != nil {

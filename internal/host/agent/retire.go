@@ -87,17 +87,21 @@ func (a *Agent) quiet(ctx context.Context, c Container, end time.Time) error {
 	}
 	// nginx's old workers may accept for about 100ms after the new ones
 	// respond, so the container must stay idle for longer than that.
-	const every, enough = 50 * time.Millisecond, 4
-	for still := 0; still < enough && time.Now().Before(end); {
+	const every, longest, enough = 100 * time.Millisecond, 500 * time.Millisecond, 3
+	for still, start := 0, time.Now(); time.Now().Before(end); {
 		n, err := a.Connections(c.Address)
 		if err != nil {
 			return fmt.Errorf("count connections of %s: %w", c.Name, err)
 		}
-		still++
-		if n > 0 {
-			still = 0
+		pause := every
+		if still++; n > 0 {
+			// Each count makes the kernel search all of the host's sockets.
+			still, pause = 0, min(longest, max(every, time.Since(start)/8))
 		}
-		if err := ctxtime.Sleep(ctx, every); err != nil {
+		if still == enough {
+			break
+		}
+		if err := ctxtime.Sleep(ctx, min(pause, time.Until(end))); err != nil {
 			return err
 		}
 	}

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 )
 
-// Connections counts this host's established TCP connections to a published
-// address, "IP:port". It is used to detect that an instance has drained.
+// Connections counts this host's established TCP connections to any of an
+// instance's addresses, each "IP:port". It is used to detect that an instance has drained.
 //
 // It counts connections made by local programs such as nginx, whether Docker's
 // proxy or kernel NAT forwards them, and remote connections that the proxy has
@@ -17,12 +19,12 @@ import (
 // It queries the kernel over netlink and falls back to /proc/net/tcp and tcp6.
 // The text tables take about 25 times as long, 10 ms on a host with a lot of
 // memory.
-func Connections(address string) (int, error) {
-	n, err := count(address, dumpSockets)
+func Connections(addresses ...string) (int, error) {
+	n, err := count(dumpSockets, addresses...)
 	if err == nil || errors.Is(err, errAddress) {
 		return n, err
 	}
-	n, tableErr := count(address, tables("/proc"))
+	n, tableErr := count(tables("/proc"), addresses...)
 	if tableErr != nil {
 		return 0, errors.Join(err, tableErr)
 	}
@@ -35,29 +37,33 @@ var errAddress = errors.New("expected one IP:port")
 // connection with both endpoints on this host is reported twice.
 type sockets func(f func(local, remote netip.AddrPort)) error
 
-func count(address string, all sockets) (int, error) {
-	target, err := netip.ParseAddrPort(address)
-	if err != nil {
-		return 0, fmt.Errorf("count connections to %q: %w: %w", address, errAddress, err)
-	}
-	target = unmap(target)
-	if target.Addr().IsUnspecified() || target.Port() == 0 {
-		return 0, fmt.Errorf("count connections to %q: %w", address, errAddress)
+func count(all sockets, addresses ...string) (int, error) {
+	var targets []netip.AddrPort
+	for _, address := range addresses {
+		target, err := netip.ParseAddrPort(address)
+		if err != nil {
+			return 0, fmt.Errorf("count connections to %q: %w: %w", address, errAddress, err)
+		}
+		target = unmap(target)
+		if target.Addr().IsUnspecified() || target.Port() == 0 {
+			return 0, fmt.Errorf("count connections to %q: %w", address, errAddress)
+		}
+		targets = append(targets, target)
 	}
 	// Key each connection by its client endpoint, so that it counts once.
 	clients := map[netip.AddrPort]struct{}{}
-	err = all(func(local, remote netip.AddrPort) {
+	err := all(func(local, remote netip.AddrPort) {
 		local = unmap(local)
 		remote = unmap(remote)
-		switch target {
-		case local:
+		switch {
+		case slices.Contains(targets, local):
 			clients[remote] = struct{}{}
-		case remote:
+		case slices.Contains(targets, remote):
 			clients[local] = struct{}{}
 		}
 	})
 	if err != nil {
-		return 0, fmt.Errorf("count connections to %s: %w", address, err)
+		return 0, fmt.Errorf("count connections to %s: %w", strings.Join(addresses, " and "), err)
 	}
 	return len(clients), nil
 }

@@ -49,6 +49,12 @@ func procWith(t *testing.T, tcp, tcp6 string) string {
 	return root
 }
 
+func TestConnectionsToSeveralAddressesAreAdded(t *testing.T) {
+	if got, err := count(tables(procWith(t, tcpTable, "")), "127.0.0.1:4000", "127.0.0.1:4001"); err != nil || got != 3 {
+		t.Errorf("got %d, %v, want 3", got, err)
+	}
+}
+
 func TestEstablishedConnectionsAreCountedOnce(t *testing.T) {
 	proc := procWith(t, tcpTable, tcp6Table)
 	for _, tc := range []struct {
@@ -65,17 +71,17 @@ func TestEstablishedConnectionsAreCountedOnce(t *testing.T) {
 		{"[::1]:4000", 1},
 		{"[2001:db8::1]:4000", 2},
 	} {
-		if got, err := count(tc.address, tables(proc)); err != nil || got != tc.want {
+		if got, err := count(tables(proc), tc.address); err != nil || got != tc.want {
 			t.Errorf("%s: got %d, %v, want %d", tc.address, got, err, tc.want)
 		}
 	}
 }
 
 func TestAHostWithoutIPv6(t *testing.T) {
-	if got, err := count("127.0.0.1:4000", tables(procWith(t, tcpTable, ""))); err != nil || got != 2 {
+	if got, err := count(tables(procWith(t, tcpTable, "")), "127.0.0.1:4000"); err != nil || got != 2 {
 		t.Errorf("got %d, %v", got, err)
 	}
-	if _, err := count("127.0.0.1:4000", tables(procWith(t, "", tcp6Table))); err == nil {
+	if _, err := count(tables(procWith(t, "", tcp6Table)), "127.0.0.1:4000"); err == nil {
 		t.Error("without a table there is no count, but no error came")
 	}
 }
@@ -90,7 +96,7 @@ func TestConnectionsRejectsInvalidAddress(t *testing.T) {
 
 func TestATableThatCannotBeReadIsAnError(t *testing.T) {
 	for _, line := range []string{"0: 0100007F:0FA0 0100007F 01", "0: 0100007X:0FA0 0100007F:0FA1 01", "0: 01:0FA0 0100007F:0FA1 01", "0: 0100007F:0FAX 0100007F:0FA1 01"} {
-		if _, err := count("127.0.0.1:4000", tables(procWith(t, "sl\n"+line+"\n", ""))); err == nil || !strings.Contains(err.Error(), "not a valid socket table address") {
+		if _, err := count(tables(procWith(t, "sl\n"+line+"\n", "")), "127.0.0.1:4000"); err == nil || !strings.Contains(err.Error(), "not a valid socket table address") {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
@@ -115,7 +121,7 @@ func realSockets(t *testing.T, network, listen string, all sockets) {
 	defer l.Close()
 	check := func(want int) {
 		t.Helper()
-		if got, err := count(l.Addr().String(), all); err != nil || got != want {
+		if got, err := count(all, l.Addr().String()); err != nil || got != want {
 			t.Errorf("got %d, %v, want %d", got, err, want)
 		}
 		if got, err := Connections(l.Addr().String()); err != nil || got != want {
@@ -159,7 +165,7 @@ func BenchmarkConnections(b *testing.B) {
 	for name, all := range map[string]sockets{"netlink": dumpSockets, "tables": tables("/proc")} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if _, err := count("127.0.0.1:4000", all); err != nil {
+				if _, err := count(all, "127.0.0.1:4000"); err != nil {
 					b.Fatal(err)
 				}
 			}
