@@ -212,9 +212,10 @@ func (s *Sampler) readGroup(g *group, now time.Time) (figures, error) {
 		quota, period, _ := bytes.Cut(r.text(g.quota), []byte(" "))
 		f.cpuLimit = ratio(digits(quota), digits(period))
 	}
-	// The first line is "some avg10=0.00 avg60=0.00 avg300=0.00 total=MICROSECONDS".
-	_, total, _ := bytes.Cut(r.text(g.pressure), []byte("total="))
-	f.waited = time.Duration(digits(total)) * time.Microsecond
+	if g.pressure != nil {
+		// An unknown format counts as no waiting, like a kernel without the file.
+		f.waited, _ = stallTime(r.text(g.pressure))
+	}
 	f.MemoryLimit = g.memoryLimit
 	f.Memory = r.number(g.memory)
 	f.Memory -= min(f.Memory, g.caches(&r))

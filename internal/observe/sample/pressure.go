@@ -1,6 +1,7 @@
 package sample
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -36,16 +36,21 @@ func waited(dir string) (map[string]time.Duration, error) {
 		if err != nil {
 			return nil, err
 		}
-		// The first line is "some avg10=0.00 avg60=0.00 avg300=0.00 total=MICROSECONDS".
-		first, _, _ := strings.Cut(string(text), "\n")
-		_, total, _ := strings.Cut(first, "total=")
-		n, err := strconv.ParseInt(total, 10, 64)
-		if err != nil || !strings.HasPrefix(first, "some ") {
-			return nil, fmt.Errorf("cannot parse %s of %s: %.100q", resource, dir, first)
+		total, ok := stallTime(text)
+		if !ok {
+			return nil, fmt.Errorf("cannot parse %s of %s: %.100q", resource, dir, text)
 		}
-		all[resource] = time.Duration(n) * time.Microsecond
+		all[resource] = total
 	}
 	return all, nil
+}
+
+// stallTime parses a pressure file, whose first line is "some avg10=0.00 avg60=0.00 avg300=0.00 total=MICROSECONDS".
+func stallTime(text []byte) (total time.Duration, ok bool) {
+	first, _, _ := bytes.Cut(text, []byte("\n"))
+	_, number, _ := bytes.Cut(first, []byte("total="))
+	n, err := strconv.ParseInt(string(number), 10, 64)
+	return time.Duration(n) * time.Microsecond, err == nil && bytes.HasPrefix(first, []byte("some "))
 }
 
 // since returns the seconds between two samples, or since boot if before is the
