@@ -42,7 +42,7 @@ func runtimesStep(b *testing.B) {
 		for n, c := range all {
 			// The high loads follow each other, because together they would measure the host instead of the rule.
 			// A step may come at any time between two samples.
-			after := warmUp + time.Duration(n)*(*benchStep) + rand.N(time.Second)
+			after := warmUp + time.Duration(n / *benchAtOnce)*(*benchStep) + rand.N(time.Second)
 			loads.Go(func() { s.step(c, after) })
 		}
 		loads.Wait()
