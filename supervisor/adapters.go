@@ -140,7 +140,7 @@ func (s *Daemon) relays() *relays.Engine {
 func (s *Daemon) networkOptions(e *relays.Engine) *network.Options {
 	return &network.Options{
 		Engine: e, Control: e.Dirs, Identity: membership.IdentityPath(s.options.StateDir),
-		Ports: new(sample.Listeners).Ports,
+		Ports: func(pid int) ([]int, error) { return s.sockets.Ports(pid, true) },
 	}
 }
 

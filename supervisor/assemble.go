@@ -130,13 +130,14 @@ func (s *Daemon) nodeParts(self state.RegisterHost, p *probe.Prober, routes *bal
 		// The margin covers a request that nginx sent just after it confirmed the drain.
 		return sample.InFlightFor(state.DefaultDrain-time.Second, ipv6)
 	}
+	checks := prober{p, routes, &s.sockets}
 	responses := &traffic.Counter{Logs: counts, Current: s.replica.Current}
 	return node.Parts{
 		Self: self, Listen: o.Nginx.Listen, Status: o.Nginx.Status, Grace: o.HostGrace,
 		Log: s.store, Replica: s.replica, Peers: s.peers(),
 		Engine: s.engine, HasFiles: s.engine.HasFiles, RunHook: docker.Hooks{Engine: s.engine}.Run, Balance: s.balance,
-		LacksWAL: lacksWAL(s.engine), Work: s.sampler, Redirect: prober{p, routes}.Redirect,
-		Prober: prober{p, routes}, Visit: frontpage.Over(p), Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: counts.InFlight,
+		LacksWAL: lacksWAL(s.engine), Work: s.sampler, Redirect: checks.Redirect,
+		Prober: checks, Visit: frontpage.Over(p), Sampler: s.sampler, Access: responses.Read, Connections: s.connections, InFlight: counts.InFlight,
 		LongRequests: func() (map[string]int, error) { return long.InFlight(true) },
 		File:         specsync.NewDiskFile(o.Config, o.StateDir), Others: s.engine,
 		Certs: &certs.CertifierOptions{

@@ -53,6 +53,7 @@ type Daemon struct {
 	helpers   relays.Helpers
 	sampler   *sample.Sampler
 	access    sample.AccessLogs
+	sockets   sample.Listeners
 	listeners *listen.Listeners
 	file      compose.File
 	keys      *seal.Ring

@@ -14,7 +14,7 @@ func (s *Daemon) namesOptions(e *relays.Engine) *names.Options {
 	dir := filepath.Join(s.options.StateDir, "names")
 	status, _ := netip.ParseAddrPort(s.options.Nginx.Status) // already validated
 	return &names.Options{
-		Engine: e.Balancers(dir), File: filepath.Join(dir, "redirects.json"), Ports: new(sample.Listeners).Ports, Inbound: sample.Inbound,
+		Engine: e.Balancers(dir), File: filepath.Join(dir, "redirects.json"), Ports: s.sockets.Ports, Inbound: sample.Inbound,
 		Connectors: e.Connectors(dir), NginxPort: status.Port(),
 	}
 }

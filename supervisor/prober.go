@@ -22,7 +22,8 @@ import (
 // prober runs the health checks that the compose file defines for a service.
 type prober struct {
 	*probe.Prober
-	routes *balance.DirectRoutes
+	routes  *balance.DirectRoutes
+	sockets *sample.Listeners
 }
 
 // Probe implements agent.Prober.
@@ -36,10 +37,12 @@ func (p prober) Probe(ctx context.Context, s state.Service, c agent.Container) (
 	}
 	if err != nil && s.Ingress != nil {
 		// Without its sockets, the check's own error is all that is known.
-		if ports, unread := sample.Listening(c.PID); unread == nil {
-			err = withOtherPorts(err, s.Ingress.Port, ports)
+		open, unread := p.sockets.Of(c.PID, true)
+		if unread != nil {
+			return true, err
 		}
-		if local, unread := sample.ListensOnlyOnLoopback(c.PID, s.Ingress.Port); unread == nil && local {
+		err = withOtherPorts(err, s.Ingress.Port, open.Ports())
+		if open.IsOnlyOnLoopback(s.Ingress.Port) {
 			err = listensElsewhere{fmt.Errorf("%w (the container listens on port %d only at localhost; make it listen on 0.0.0.0)", err, s.Ingress.Port)}
 		}
 	}
@@ -102,7 +105,7 @@ func (p prober) probeDirectly(ctx context.Context, check probe.Check, address st
 // The container's sockets and its own address must agree. A sandbox such as gVisor hides the
 // sockets, and the host may have no route to the address.
 func (p prober) listens(ctx context.Context, check probe.Check, c agent.Container, port int) error {
-	if ports, err := sample.Listening(c.PID); c.IP == "" || (err == nil && slices.Contains(ports, port)) {
+	if ports, err := p.sockets.Ports(c.PID, true); c.IP == "" || (err == nil && slices.Contains(ports, port)) {
 		return nil
 	}
 	check.Address = net.JoinHostPort(c.IP, strconv.Itoa(port))

@@ -9,6 +9,7 @@ import (
 	"github.com/supervisord/supervisord/internal/host/agent"
 	"github.com/supervisord/supervisord/internal/ingress/balance"
 	"github.com/supervisord/supervisord/internal/observe/probe"
+	"github.com/supervisord/supervisord/internal/observe/sample"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -26,7 +27,7 @@ func TestDefaultCheckPassesOnlyOnceTheApplicationListens(t *testing.T) {
 	proxy := listen("127.0.43.1:0")
 	c := agent.Container{Address: proxy.String(), IP: "127.0.43.2", PID: os.Getpid()}
 	s := state.Service{Ingress: &lbconfig.Ingress{Port: proxy.Port}}
-	p := prober{probe.New(), &balance.DirectRoutes{}}
+	p := prober{probe.New(), &balance.DirectRoutes{}, &sample.Listeners{}}
 	if applies, err := p.Probe(t.Context(), s, c); !applies || err == nil {
 		t.Fatalf("the check passes before the application listens: %v, %v", applies, err)
 	}

@@ -139,7 +139,7 @@ func (h *testHost) assemble() {
 		Certs:   &certs.CertifierOptions{Keys: seal.New(h.dir), NginxDir: h.dir, Challenges: &silentListener{closed: make(chan struct{})}},
 		Network: &network.Options{Engine: fakeRelays{inventory: h.inventory}, Control: relay.Dirs(h.path("relays")), Ports: ports},
 		Names: &names.Options{
-			Engine: fakeBalancers{inventory: h.inventory}, Ports: ports, File: h.path("names"),
+			Engine: fakeBalancers{inventory: h.inventory}, Ports: func(int, bool) ([]int, error) { return nil, nil }, File: h.path("names"),
 			Inbound: func(int, []netip.Addr) (int, error) { return 0, nil },
 		},
 		Tunnels: &tunnel.Options{Engine: fakeTunnels{inventory: h.inventory}, Root: h.path("tunnels")},

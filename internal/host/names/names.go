@@ -99,8 +99,9 @@ type Options struct {
 	Prepare func(ctx context.Context, spec state.Spec) error
 	// Containers returns false until Docker has listed the containers.
 	Containers func() ([]Local, bool)
-	// Ports returns the TCP ports on which a process's container listens.
-	Ports func(pid int) ([]int, error)
+	// Ports returns the TCP ports on which a process's container listens. Unless fresh is set, they may be
+	// up to 10 seconds old.
+	Ports func(pid int, fresh bool) ([]int, error)
 	// Inbound counts the connections that a process's container has accepted from the given
 	// addresses.
 	Inbound func(pid int, from []netip.Addr) (int, error)
@@ -117,7 +118,6 @@ type Names struct {
 	// trusted is set once the state has been current. From then on, load balancers follow
 	// this host's containers even while the host is partitioned.
 	trusted atomic.Bool
-	ports   portCache
 
 	// reconciling is a mutex whose waiters can be canceled. It guards listed, catalog,
 	// retries and unused.

@@ -123,7 +123,7 @@ func (h *host) restart(file string) {
 func (h *host) Current() (state.Cluster, <-chan struct{}) { return h.state, nil }
 func (h *host) Connected() bool                           { return !h.partitioned }
 
-func (h *host) listening(pid int) ([]int, error) {
+func (h *host) listening(pid int, _ bool) ([]int, error) {
 	if pid == h.warming {
 		return nil, nil
 	}

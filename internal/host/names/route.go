@@ -212,39 +212,9 @@ func addressesOf(all ...snapshot) (addresses []netip.Addr) {
 	return addresses
 }
 
-// portCache holds the listening ports of containers, keyed by PID.
-type portCache struct {
-	mu      sync.Mutex
-	entries map[int]portEntry
-}
-
-type portEntry struct {
-	container   string
-	ports       []int
-	first, read time.Time
-}
-
-// portsOf returns the ports on which a container listens. Unless fresh is set, they are read
-// less often as the container ages.
+// portsOf returns the ports on which a container listens.
 func (n *Names) portsOf(l Local, fresh bool) []int {
-	const longest = 10 * time.Second
-	c := &n.ports
-	now := time.Now()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	e := c.entries[l.PID]
-	if e.container != l.Container {
-		e = portEntry{container: l.Container, first: now}
-		maps.DeleteFunc(c.entries, func(_ int, e portEntry) bool { return now.Sub(e.read) > 6*longest })
-	} else if !fresh && now.Sub(e.read) < min(longest, now.Sub(e.first)/60) {
-		return e.ports
-	}
 	// An error means that the container has just exited, and it then has no ports.
-	e.ports, _ = n.Ports(l.PID)
-	e.read = now
-	if c.entries == nil {
-		c.entries = map[int]portEntry{}
-	}
-	c.entries[l.PID] = e
-	return e.ports
+	ports, _ := n.Ports(l.PID, fresh)
+	return ports
 }

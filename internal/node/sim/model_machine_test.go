@@ -74,7 +74,7 @@ func (w *world) assemble(h *simHost, p node.Parts) (*node.Node, []func(context.C
 	p.Releases.File = loadedFiles{composeFile(), w.sim}
 	p.Names = &names.Options{
 		Engine: m, Connectors: m, File: filepath.Join(m.dir, "redirects.json"),
-		Ports:   func(int) ([]int, error) { return []int{4000}, nil },
+		Ports:   func(int, bool) ([]int, error) { return []int{4000}, nil },
 		Inbound: func(int, []netip.Addr) (int, error) { return 0, nil },
 	}
 	if len(w.hosts) == 1 && w.cloud == nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,49 +14,40 @@ import (
 	"time"
 )
 
-// Listening returns the sorted non-loopback TCP ports on which a process's
-// container listens.
-func Listening(pid int) ([]int, error) {
-	if pid == 0 {
-		return nil, errNotRunning
-	}
-	return listening(filepath.Join("/proc", strconv.Itoa(pid)))
-}
+// Listening is the addresses of a container's listening TCP sockets.
+type Listening []netip.AddrPort
 
-var errNotRunning = errors.New("it is not running")
-
-func listening(proc string) ([]int, error) {
-	ports, _, err := scanListeners(proc)
-	return ports, err
-}
-
-// scanListeners also returns the number of listening sockets, including those on loopback.
-func scanListeners(proc string) (ports []int, sockets int, err error) {
-	err = scanTables(proc, listens, func(s tableSocket) {
-		if sockets++; !s.local.Addr().Unmap().IsLoopback() {
-			ports = append(ports, int(s.local.Port()))
+// Ports returns the sorted ports, without those that are bound only to loopback.
+func (l Listening) Ports() (ports []int) {
+	for _, a := range l {
+		if !a.Addr().Unmap().IsLoopback() {
+			ports = append(ports, int(a.Port()))
 		}
-	})
-	if err != nil {
-		return nil, 0, err
 	}
 	slices.Sort(ports)
-	return slices.Compact(ports), sockets, nil
+	return slices.Compact(ports)
 }
 
-// ListensOnlyOnLoopback reports whether a process's container listens on a port, and only at loopback addresses.
-func ListensOnlyOnLoopback(pid, port int) (bool, error) {
-	var local, other bool
-	err := scanTables(filepath.Join("/proc", strconv.Itoa(pid)), listens, func(s tableSocket) {
-		if int(s.local.Port()) == port {
-			isLocal := s.local.Addr().Unmap().IsLoopback()
-			local, other = local || isLocal, other || !isLocal
-		}
-	})
-	return local && !other, err
+// IsOnlyOnLoopback reports whether a port is open, and only at loopback addresses.
+func (l Listening) IsOnlyOnLoopback(port int) bool {
+	isOpen := slices.ContainsFunc(l, func(a netip.AddrPort) bool { return int(a.Port()) == port })
+	return isOpen && !slices.Contains(l.Ports(), port)
 }
 
-// Listeners is Listening for callers that poll. To list a container's sockets, the kernel searches the connection
+func scanListeners(proc string) (all Listening, err error) {
+	if err := scanTables(proc, listens, func(s tableSocket) { all = append(all, s.local) }); err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// listening returns the ports of the container with a proc directory.
+func listening(proc string) ([]int, error) {
+	all, err := scanListeners(proc)
+	return all.Ports(), err
+}
+
+// Listeners finds the listening sockets of containers. To list a container's sockets, the kernel searches the connection
 // table of the entire host, which takes milliseconds. Its counters take microseconds, and show whether the number of
 // listening sockets has changed. The zero value is ready for concurrent use.
 type Listeners struct {
@@ -63,49 +55,74 @@ type Listeners struct {
 	known map[string]listed
 }
 
-// listed is the result of a scan. first is the time of the container's first scan.
+// listed is the result of a scan. first is the time of the container's first scan, at that of this one, and checked
+// the last time that the counters agreed with it.
 type listed struct {
-	ports     []int
-	sockets   int
-	first, at time.Time
+	sockets            Listening
+	first, at, checked time.Time
 }
 
 // A scan expires, because the counters miss a listening socket that replaces another. That happens mostly during a
 // start, so a scan lasts for half of the container's age, within these limits.
 const shortestListed, longestListed = time.Second, 10 * time.Second
 
-// Ports is like Listening. The caller must not change the result.
-func (l *Listeners) Ports(pid int) ([]int, error) {
+// Of returns the listening sockets of a process's container. Unless fresh is set, it looks less often as the
+// container ages. The caller must not change the result.
+func (l *Listeners) Of(pid int, fresh bool) (Listening, error) {
 	if pid == 0 {
-		return nil, errNotRunning
+		return nil, errors.New("it is not running")
 	}
-	return l.ports(filepath.Join("/proc", strconv.Itoa(pid)), time.Now())
+	return l.of(filepath.Join("/proc", strconv.Itoa(pid)), fresh, time.Now())
 }
 
-func (l *Listeners) ports(proc string, now time.Time) ([]int, error) {
+// Ports returns the ports of the sockets that Of finds.
+func (l *Listeners) Ports(pid int, fresh bool) ([]int, error) {
+	all, err := l.Of(pid, fresh)
+	return all.Ports(), err
+}
+
+func (l *Listeners) of(proc string, fresh bool, now time.Time) (Listening, error) {
+	l.mu.Lock()
+	last := l.known[proc]
+	l.mu.Unlock()
+	next, err := last.update(proc, fresh, now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	last, isKnown := l.known[proc]
-	if isKnown && now.Sub(last.at) < min(longestListed, max(shortestListed, now.Sub(last.first)/2)) {
-		// The scan reports why a container is unreadable.
-		if sockets, err := unconnectedSockets(proc); err == nil && sockets == last.sockets {
-			return last.ports, nil
-		}
-	}
-	ports, sockets, err := scanListeners(proc)
 	if err != nil {
 		delete(l.known, proc)
 		return nil, err
 	}
-	if !isKnown {
-		last.first = now
-		maps.DeleteFunc(l.known, func(_ string, old listed) bool { return now.Sub(old.at) > 6*longestListed })
-	}
 	if l.known == nil {
 		l.known = map[string]listed{}
 	}
-	l.known[proc] = listed{ports, sockets, last.first, now}
-	return ports, nil
+	if last.first.IsZero() {
+		maps.DeleteFunc(l.known, func(_ string, old listed) bool { return now.Sub(old.at) > 6*longestListed })
+	}
+	if !next.checked.Before(l.known[proc].checked) {
+		l.known[proc] = next
+	}
+	return next.sockets, nil
+}
+
+// update returns a container's sockets with as little work as their age allows.
+func (s listed) update(proc string, fresh bool, now time.Time) (_ listed, err error) {
+	if s.first.IsZero() {
+		s.first = now
+	}
+	age := now.Sub(s.first)
+	if !fresh && now.Sub(s.checked) < min(longestListed, age/60) {
+		return s, nil
+	}
+	s.checked = now
+	if now.Sub(s.at) < min(longestListed, max(shortestListed, age/2)) {
+		// The scan reports why a container is unreadable.
+		if n, err := unconnectedSockets(proc); err == nil && n == len(s.sockets) {
+			return s, nil
+		}
+	}
+	s.at = now
+	s.sockets, err = scanListeners(proc)
+	return s, err
 }
 
 var (

@@ -2,6 +2,7 @@ package sample
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"slices"
 	"testing"
@@ -19,6 +20,7 @@ func TestListenersScanOnlyAfterAChange(t *testing.T) {
 		// The container has Docker's DNS server too.
 		listens              []int
 		connected, inTransit int
+		mayLag               bool
 		want                 []int
 	}{
 		{name: "it is connecting to its database", inTransit: 1},
@@ -29,6 +31,8 @@ func TestListenersScanOnlyAfterAChange(t *testing.T) {
 		{name: "a port closes", at: time.Hour, listens: []int{90}, want: []int{90}},
 		{name: "connections cause no scan", at: time.Hour + time.Second, listens: []int{91}, connected: 7, want: []int{90}},
 		{name: "the scan expires", at: time.Hour + longestListed, listens: []int{91}, connected: 7, want: []int{91}},
+		{name: "an old container is not read for every caller", at: time.Hour + longestListed, listens: []int{91, 92}, mayLag: true, want: []int{91}},
+		{name: "but in the end", at: time.Hour + 2*longestListed, listens: []int{91, 92}, mayLag: true, want: []int{91, 92}},
 	} {
 		table := "header\n"
 		for _, port := range step.listens {
@@ -42,14 +46,26 @@ func TestListenersScanOnlyAfterAChange(t *testing.T) {
 			"net/snmp": "Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens AttemptFails EstabResets CurrEstab InSegs\n" +
 				fmt.Sprintf("Tcp: 1 200 120000 -1 26089 14523 1247 914 %d 1237399\n", step.connected),
 		})
-		if got, err := l.ports(proc, start.Add(step.at)); err != nil || !slices.Equal(got, step.want) {
+		if got, err := l.of(proc, !step.mayLag, start.Add(step.at)); err != nil || !slices.Equal(got.Ports(), step.want) {
 			t.Errorf("%s: got %v, %v, want %v", step.name, got, err, step.want)
 		}
 	}
 	if err := os.RemoveAll(proc); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := l.ports(proc, start.Add(time.Hour+longestListed)); err == nil {
+	if got, err := l.of(proc, true, start.Add(time.Hour+2*longestListed)); err == nil {
 		t.Errorf("a container that has exited listens on %v", got)
+	}
+}
+
+func TestPortThatIsOpenOnlyOnLoopback(t *testing.T) {
+	var l Listening
+	for _, address := range []string{"127.0.0.1:80", "[::1]:80", "127.0.0.1:81", "[::]:81"} {
+		l = append(l, netip.MustParseAddrPort(address))
+	}
+	for port, want := range map[int]bool{80: true, 81: false, 82: false} {
+		if got := l.IsOnlyOnLoopback(port); got != want {
+			t.Errorf("port %d: got %v, want %v", port, got, want)
+		}
 	}
 }
