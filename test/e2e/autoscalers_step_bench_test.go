@@ -87,6 +87,9 @@ func (s *site) printStep(b *testing.B, c *contestant) {
 	s.name = c.name
 	fmt.Printf("%s: of %d requests, %d were late and %d failed (%.2f%%); the slowest took %s; finally %d instances\n",
 		c.name, r.Requests, r.Late, failed, late, r.Latency.Max.Round(time.Millisecond), s.service().Desired)
+	if failed > 0 {
+		fmt.Printf("  by status %v, %d timed out, %d broken, %d never sent\n", r.NonOK, r.Timeouts, r.Broken, r.Shed)
+	}
 	b.ReportMetric(late, c.name+"-missed-%")
 	if !testing.Verbose() {
 		return

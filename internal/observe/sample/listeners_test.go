@@ -1,13 +1,16 @@
 package sample
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/base/wait"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
@@ -68,4 +71,26 @@ func TestPortThatIsOpenOnlyOnLoopback(t *testing.T) {
 			t.Errorf("port %d: got %v, want %v", port, got, want)
 		}
 	}
+}
+
+// The kernel's table takes several reads, each of which must be full.
+func TestEveryRealListenerIsFound(t *testing.T) {
+	var want []int
+	for range 40 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		want = append(want, l.Addr().(*net.TCPAddr).Port)
+	}
+	// Sockets of other processes that close during a scan can hide one.
+	wait.Until(t, "all ports", func(context.Context) error {
+		found, err := scanListeners("/proc/self")
+		if err != nil {
+			return wait.Stop(err)
+		}
+		missing := slices.DeleteFunc(slices.Clone(want), found.IsOnlyOnLoopback)
+		return wait.Expect(len(missing) == 0, "%v are missing", missing)
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/netip"
 	"os"
@@ -41,6 +42,9 @@ func scanTables(proc, state string, f func(tableSocket)) error {
 	if err := scanTable(filepath.Join(proc, "net", "tcp"), state, f); err != nil {
 		return err
 	}
+	if counts, err := os.ReadFile(filepath.Join(proc, "net", "sockstat6")); err == nil && bytes.HasPrefix(counts, []byte("TCP6: inuse 0\n")) {
+		return nil
+	}
 	err := scanTable(filepath.Join(proc, "net", "tcp6"), state, f)
 	if errors.Is(err, fs.ErrNotExist) {
 		// The host has no IPv6.
@@ -49,18 +53,36 @@ func scanTables(proc, state string, f func(tableSocket)) error {
 	return err
 }
 
+// tableStart reads the start of a table cheaply. The kernel searches the host's sockets for each connection that a
+// read has room for, and again for each read at the end. It fills every small read but the last.
+type tableStart struct {
+	file     *os.File
+	hasEnded bool
+}
+
+func (r *tableStart) Read(p []byte) (int, error) {
+	// step has room for the header and two sockets.
+	const step = 512
+	if r.hasEnded {
+		return 0, io.EOF
+	}
+	p = p[:min(len(p), step)]
+	n, err := r.file.Read(p)
+	r.hasEnded = n < len(p)
+	return n, err
+}
+
 func scanTable(path, state string, f func(tableSocket)) (err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	lines := bufio.NewScanner(file)
+	var table io.Reader = file
 	if state == listens {
-		// Use a small buffer, because the kernel fills it and must search for
-		// each connection that it adds.
-		lines.Buffer(make([]byte, 256), bufio.MaxScanTokenSize)
+		table = &tableStart{file: file}
 	}
+	lines := bufio.NewScanner(table)
 	lines.Scan() // skip the header
 	for lines.Scan() {
 		// A line such as " 0: 0100007F:0FA0 0100007F:BE6E 01 00000000:00000003
