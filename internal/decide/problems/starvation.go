@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/supervisord/supervisord/autoscale"
+	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -40,13 +41,24 @@ func (v View) blameOtherProcesses(p Problem, host string) Problem {
 }
 
 // followsStarvation reports whether p is a likely symptom of the other processes that fill a host. Failures
-// usually have another cause, so they count only while the lack of CPU holds back the service.
+// usually have another cause, so they count only while the lack of CPU holds back the service, or
+// while the database that does not respond waits for a core.
 func (v View) followsStarvation(p, cause Problem, host string) bool {
 	isSlow := slices.Contains([]Key{Overloaded, Latency, LatencyUnmet, Bottleneck, HostFull}, p.Key)
 	isHeldBack := failing(p.Key) && v.Decisions[p.Service].Reason == autoscale.ReasonHostFull
-	if !(isSlow || isHeldBack) || predates(p, cmp.Or(cause.Since, v.Now)) || !v.runsOn(p.Service, host) {
+	isSilenced := p.Key == DatabaseDown && v.isStarvedOn(p.Service, host)
+	if !(isSlow || isHeldBack || isSilenced) || predates(p, cmp.Or(cause.Since, v.Now)) || !v.runsOn(p.Service, host) {
 		return false
 	}
 	_, isMost := v.foreignCPU(host)
 	return isMost
+}
+
+func (v View) isStarvedOn(service, host string) bool {
+	for i := range v.Cluster.Of(service) {
+		if i.Host == host && plan.IsStarved(v.Samples[i.ID]) {
+			return true
+		}
+	}
+	return false
 }

@@ -64,3 +64,18 @@ func TestFullHostIsNotBlamedWithoutEvidence(t *testing.T) {
 		}
 	}
 }
+
+func TestSilentDatabaseFollowsAFullHostOnlyIfItWaitsForACore(t *testing.T) {
+	for wait, cause := range map[float64]string{0.9: "host_cpu host a", 0: ""} {
+		v := fullHost(0.15)
+		check(&v, problems.Check{Name: "database:db-1", Severity: state.SeverityError, Since: now.Add(-20 * time.Second), Detail: "no response in time"})
+		v.Samples[state.InstanceID("db", 1, 1)] = autoscale.Sample{CPUCores: 0.01, CPUWait: wait}
+		all := problems.Find(v)
+		if len(all) == 0 {
+			t.Fatal("there are no problems")
+		}
+		if last := all[len(all)-1]; last.Key != problems.DatabaseDown || last.Cause != cause {
+			t.Errorf("with a wait of %v, the problems are %+v", wait, all)
+		}
+	}
+}
