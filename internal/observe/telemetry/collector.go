@@ -366,8 +366,9 @@ func (k *Collector) hostUse(c state.Cluster) map[string]plan.HostUse {
 	defer k.mu.Unlock()
 	cores, starved := map[string]float64{}, map[string][]string{}
 	for id, s := range k.latest {
+		// A finished job keeps its instance, and therefore its last sample.
 		i, ok := c.Instances.Get(id)
-		if !ok {
+		if !ok || k.now().Sub(s.At) > hostUseMaxAge {
 			continue
 		}
 		cores[i.Host] += s.CPUCores

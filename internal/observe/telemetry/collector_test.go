@@ -188,3 +188,59 @@ func TestTrafficIsUnknownUntilANewLeaderHasAWindowOfReports(t *testing.T) {
 		now = now.Add(time.Second)
 	}
 }
+
+// jobAndServers returns a cluster of two hosts with two cores each. Its instances are named after their services.
+func jobAndServers() state.Cluster {
+	c := state.New()
+	for host, services := range map[string][]string{"a": {"web", "db", "migrate"}, "b": {"worker", "limited"}} {
+		c.Hosts = c.Hosts.Put(host, state.Host{Name: host, CPUs: 2})
+		for _, name := range services {
+			c.Instances = c.Instances.Put(name, state.Instance{ID: name, Service: name, Host: host, Phase: state.Ready})
+		}
+	}
+	return c
+}
+
+func TestStarvedServicesAreListedByHost(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	k, c := NewCollector(func() time.Time { return now }), jobAndServers()
+	check := func(host string, want ...string) {
+		t.Helper()
+		v, _ := k.View(c)
+		if got := slices.Sorted(slices.Values(v.Hosts[host].Starved)); !slices.Equal(got, want) {
+			t.Errorf("host %s starves %v, want %v", host, got, want)
+		}
+	}
+	k.Report(exchange.Report{Host: "a", At: now, Samples: []autoscale.Sample{
+		{Instance: "web", At: now, CPUWait: 0.6}, {Instance: "db", At: now, CPUWait: 0.3},
+		{Instance: "migrate", At: now, CPUWait: 0.1}, {Instance: "removed", At: now, CPUWait: 1},
+	}})
+	// This host's clock is behind.
+	there := now.Add(-time.Hour)
+	k.Report(exchange.Report{Host: "b", At: there, Samples: []autoscale.Sample{
+		{Instance: "worker", At: there, CPUWait: 0.6}, {Instance: "limited", At: there, CPUWait: 0.6, Throttled: 0.7},
+	}})
+	check("a", "db", "web")
+	check("b", "worker")
+
+	now = now.Add(time.Second)
+	k.Report(exchange.Report{Host: "a", At: now, Samples: []autoscale.Sample{{Instance: "web", At: now}}})
+	check("a", "db")
+}
+
+// A job's instance stays in the state after it has exited.
+func TestFinishedJobNeitherUsesNorWaitsForCPU(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	k, c := NewCollector(func() time.Time { return now }), jobAndServers()
+	k.Report(exchange.Report{Host: "a", At: now, Samples: []autoscale.Sample{{Instance: "migrate", At: now, CPUCores: 1.2, CPUWait: 0.4}}})
+	job, _ := c.Instances.Get("migrate")
+	job.Role, job.Phase = state.RoleJob, state.Done
+	c.Instances = c.Instances.Put(job.ID, job)
+
+	now = now.Add(time.Minute)
+	k.Report(exchange.Report{Host: "a", At: now, Samples: []autoscale.Sample{{Instance: "web", At: now, CPUCores: 0.5}}})
+	v, _ := k.View(c)
+	if use := v.Hosts["a"]; use.Instances != 0.25 || len(use.Starved) > 0 {
+		t.Errorf("instances use %g of the host and %v are starved, want a quarter and none", use.Instances, use.Starved)
+	}
+}
