@@ -227,7 +227,7 @@ func keepsAccounts(c state.Cluster, next state.Spec, s state.Service) bool {
 	for record := range c.Storage.Values() {
 		mounted := slices.ContainsFunc(data, func(m state.Mount) bool { return sameStorage(m, record.Mount()) })
 		// The host records Served a moment after the first instance is ready.
-		if record.Service == s.Name && mounted && (record.Served || c.Working(s.Name) > 0) {
+		if record.Service == s.Name && mounted && (record.Served || (record.Current() && c.Working(s.Name) > 0)) {
 			return true
 		}
 	}

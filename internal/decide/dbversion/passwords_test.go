@@ -6,8 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -93,6 +95,43 @@ func TestPasswordIsTriedOnceTheServerIsReady(t *testing.T) {
 		if err := CheckPasswords(c, storeWith("postgres", "data", "POSTGRES_PASSWORD=second"), denies); (err != nil) != want {
 			t.Errorf("%s: got %v, want a rejection: %t", phase, err, want)
 		}
+	}
+}
+
+// The running server has other data, so it cannot confirm the password.
+func TestPasswordIsNotTriedForStorageThatNeverServed(t *testing.T) {
+	c := state.New()
+	apply := func(cmds ...state.Command) {
+		t.Helper()
+		var errs []error
+		c, errs = state.Apply(c, c.Index+1, state.Proposal{At: time.Unix(int64(c.Index), 0), Commands: cmds})
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	deploy := func(spec state.Spec, reaches state.Phase) {
+		t.Helper()
+		db := spec.Services["db"]
+		spec.Hash = db.Hash
+		apply(state.SetSpec{Spec: spec, Base: c.Spec.Revision, Confirm: &state.Confirmation{Storage: []string{"db"}}})
+		for i := range c.Instances.Values() {
+			apply(state.Fail{ID: i.ID, Blameless: true}, state.Gone{ID: i.ID})
+		}
+		apply(state.Place{Service: "db", Slot: 1, Host: "a", Revision: c.Spec.Services["db"].Hash})
+		id := state.InstanceID("db", 1, c.Index)
+		apply(state.Observe{ID: id, Phase: reaches, Container: id}, state.RecordStorage{ID: id, Mounts: db.Container.Mounts})
+	}
+	first, second := storeWith("postgres", "old", "POSTGRES_PASSWORD=first"), storeWith("postgres", "new", "POSTGRES_PASSWORD=second")
+	apply(state.RegisterHost{Name: "a", Server: "a", Format: state.Format})
+	deploy(first, state.Ready)
+	deploy(second, state.Starting)
+	deploy(first, state.Ready)
+	if c.Storage.Len() != 2 || c.Working("db") != 1 {
+		t.Fatalf("want two volumes and a working server: %+v", slices.Collect(c.Storage.Values()))
+	}
+	denies := func(string, []string, string) (int, error) { return codeDenied, nil }
+	if err := CheckPasswords(c, second, denies); err != nil {
+		t.Errorf("the second attempt is rejected: %v", err)
 	}
 }
 
