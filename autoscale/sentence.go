@@ -219,6 +219,9 @@ func (d Decision) onTheWay() string {
 		return fmt.Sprintf("none of its instances has served long enough to be measured (%d warming up, %d starting)%s",
 			d.Warming, d.Starting, d.waiting("; "))
 	}
+	if d.Wanted > d.From {
+		return fmt.Sprintf("%s, which calls for %d, but one sample may be a short burst (%d ready, %d starting)", d.aboveThreshold(), d.Wanted, d.Ready, d.Starting)
+	}
 	return fmt.Sprintf("%s, which calls for %d, and enough are running or starting (%d ready, %d of them warming up, %d starting)",
 		d.aboveThreshold(), d.Wanted, d.Ready, d.Warming, d.Starting)
 }

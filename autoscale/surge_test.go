@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -101,8 +102,9 @@ func TestFirstSampleOfAYoungServicesStepAddsInstances(t *testing.T) {
 		}
 		// The planner runs again as soon as it has committed the count.
 		in.Desired, in.Starting = d.To, d.To-d.From
-		if again := Decide(in); again.Changes() {
-			t.Errorf("on the same sample, %s", again.Sentence("it"))
+		again := Decide(in)
+		if text := again.Sentence("it"); again.Changes() || (again.Wanted > again.To && !strings.Contains(text, "may be a short burst")) {
+			t.Errorf("on the same sample, %s", text)
 		}
 	}
 }
