@@ -41,7 +41,8 @@ func (a *Agent) launch(ctx context.Context, c state.Cluster, i state.Instance) e
 	if s.Project != "" {
 		launches = a.sideLaunches
 	}
-	done, err := launches.turn(ctx, i.Service)
+	host, _ := c.Hosts.Get(a.Host)
+	done, err := launches.turn(ctx, i.Service, host.CPUs)
 	if err != nil {
 		return err
 	}

@@ -11,11 +11,13 @@ import (
 
 // Launch pacing. Docker creates and starts one container in about 260ms, but
 // three concurrent launches each take twice as long. An overloaded service is
-// waiting for the first new instance, so each launch in progress gets a head start
-// on the next. More than maxLaunches concurrent launches only slow Docker down.
+// waiting for the first new instance, so the launches in progress get a head start
+// on the next. A launch keeps about coresPerLaunch busy. More than maxLaunches
+// concurrent launches only slow Docker down.
 const (
-	maxLaunches = 6
-	headStart   = 250 * time.Millisecond
+	maxLaunches    = 6
+	coresPerLaunch = 2
+	headStart      = 250 * time.Millisecond
 )
 
 // starter schedules launches.
@@ -49,9 +51,9 @@ func (s *starter) gate(service string) chan struct{} {
 	return s.gates[service]
 }
 
-// turn waits until a launch may start. The caller must call done when the
-// launch finishes.
-func (s *starter) turn(ctx context.Context, service string) (done func(), err error) {
+// turn waits until a launch may start on a host with some cores. The caller must
+// call done when the launch finishes.
+func (s *starter) turn(ctx context.Context, service string, cores float64) (done func(), err error) {
 	gate := s.gate(service)
 	select {
 	case gate <- struct{}{}:
@@ -68,7 +70,8 @@ func (s *starter) turn(ctx context.Context, service string) (done func(), err er
 	select {
 	case last := <-s.line:
 		defer func() { s.line <- time.Now() }()
-		for n := int64(1); n <= s.running.Load() && err == nil; n++ {
+		together := max(1, int64(cores/coresPerLaunch))
+		for n := int64(1); (n-1)*together < s.running.Load() && err == nil; n++ {
 			err = ctxtime.Sleep(ctx, time.Until(last.Add(time.Duration(n)*headStart)))
 		}
 	case <-ctx.Done():
