@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
 )
@@ -226,15 +227,22 @@ func dependents(spec state.Spec, job string) []string {
 }
 
 // jobBeforeReplaced returns a reason to wait if one of a job's dependencies is
-// about to be stopped for replacement, and "" otherwise.
+// about to be stopped for replacement, and "" otherwise. A schedule cannot wait for long,
+// because the replacement may be waiting too.
 func (r *round) jobBeforeReplaced(s state.Service) string {
+	const patience = time.Minute
+	run, _ := r.Cluster.Jobs.Get(s.Name)
 	for _, d := range s.DependsOn {
 		other := r.Cluster.Spec.Services[d.Service]
 		if (!other.Stateful && !other.Update.StopFirst) || r.held(other) {
 			continue
 		}
 		for i := range r.Cluster.Replicas(other.Name) {
-			if why := r.unwanted(other, i); i.Active() && why != "" {
+			why := r.unwanted(other, i)
+			if !i.Active() || why == "" {
+				continue
+			}
+			if !s.Scheduled() || !(r.Cluster.Rollout.Stalled || r.elapsed(run.Due, patience)) {
 				return "waiting for " + i.Name + " to be replaced: " + why
 			}
 		}

@@ -37,6 +37,9 @@ func directedScenarios() map[string]scenario {
 		"customer domains":           customersScenario(),
 		"rollback on a full host":    rollbackOnFullHost(),
 
+		"scheduled job whose database cannot be replaced":        jobBehindStalledRelease(),
+		"rollback with data whose backup stayed on another host": rollbackOfMovedService(),
+
 		"bad canary": on(1, 30, web(keyReplicas, "2"), step{action: "canary", n: 30, lasts: time.Minute, edit: web("image", "web:2-errors")}),
 		"release that breaks a route": on(3, 55, web(keyReplicas, "3"),
 			step{action: "deploy", after: time.Minute, edit: web("image", "web:2-route")}),
@@ -110,4 +113,23 @@ func rollbackOnFullHost() scenario {
 	sc := inTurn(1, project, deployOf(smaller), step{action: "deploy", project: "staging", edit: smaller}, step{action: "rollback"})
 	sc.hosts[0].spareMiB = 0
 	return sc
+}
+
+// jobBehindStalledRelease gives a database a memory limit that its host cannot meet.
+func jobBehindStalledRelease() scenario {
+	project := dataProject(map[string]string{"db": "[data:" + postgresDirectory + "]"})
+	project.set("report", "image", "report:1")
+	project.set("report", "x-schedule.cron", `"*/2 * * * *"`)
+	project.set("report", "depends_on.db.condition", "service_healthy")
+	sc := inTurn(1, project, deployOf(composeKeys{"services.db." + keyMemory: "2G"}), step{action: "wait", after: 12 * time.Minute})
+	sc.hosts[0].spareMiB = 0
+	return sc
+}
+
+// rollbackOfMovedService regrets a release of a service that may run on any host, and whose backups are in a directory.
+func rollbackOfMovedService() scenario {
+	project := withFileBackup(dataProject(map[string]string{"files": "[{type: bind, source: /mnt/nfs/files, target: /data, x-shared: any}]"}))
+	project.set("files", "x-backup.to", "[/var/backups/sim]")
+	return inTurn(3, project, step{action: "regret", service: "files", edit: composeKeys{"services.files.image": "files:1-2"}},
+		step{action: "backup", service: "files"})
 }
