@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -226,6 +227,17 @@ func (s storeBench) backup(args ...string) {
 	}
 }
 
+// reportPeakMemory reports the most memory that the daemon has used, through which every backup streams.
+func (s storeBench) reportPeakMemory(b *testing.B) {
+	b.Helper()
+	kibibytes, err := strconv.Atoi(s.script("", fmt.Sprintf("awk '/^VmHWM:/ {print $2}' /proc/%d/status", s.PID())))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.ReportMetric(float64(kibibytes>>10), "daemon-peak-MiB")
+	b.ReportMetric(0, "ns/op")
+}
+
 // timeDataCommands times the commands that handle stored data, beside each store's own tools.
 func timeDataCommands(b *testing.B) {
 	for _, store := range []timedStore{timedPostgres(), timedMariaDB(), timedRedis(), timedFiles()} {
@@ -238,6 +250,7 @@ func timeDataCommands(b *testing.B) {
 					s.row(name, store.dump, "now", "store").measure(b)
 					s.row(name, store.load, "restore", "store", "--at", "latest", "--yes", "--again").measure(b)
 					s.row(name, store.verify, "verify", "store", "--at", "latest").measure(b)
+					s.reportPeakMemory(b)
 				})
 			}
 		})
