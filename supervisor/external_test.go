@@ -66,8 +66,13 @@ func (d text) Dump(_ context.Context, to io.Writer) (backup.Content, error) {
 // forge replaces a backup with a different, self-consistent one.
 func (s *shop) forge(t *testing.T, h *testHost, id string) string {
 	t.Helper()
-	// The original is restored when the calling test ends.
 	dir := filepath.Join(s.to, h.state().ID, "shop")
+	// The daemon removes its note after it has recorded the backup, and the forgery's note has the same name.
+	eventually(t, "the release of "+id, func() string {
+		_, err := os.Stat(filepath.Join(dir, id+".begun"))
+		return unless(errors.Is(err, os.ErrNotExist), "its note is still there")
+	})
+	// The original is restored when the calling test ends.
 	manifest, err := os.ReadFile(filepath.Join(dir, id+".json"))
 	if err != nil {
 		t.Fatal(err)
