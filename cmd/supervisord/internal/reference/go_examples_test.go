@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
@@ -28,11 +27,11 @@ func TestDocsGoExamplesCompileOutsideTheModule(t *testing.T) {
 	}
 	checkout, err := filepath.Abs(root)
 	check(err)
-	const module = "github.com/supervisord/supervisord"
+	// A workspace shares the checkout's compiled packages. With a replace directive, go would compile them all again.
+	goLine := regexp.MustCompile(`(?m)^go .*\n`).FindString(read("go.mod"))
 	files := map[string]string{
-		"go.sum": read("go.sum"),
-		"go.mod": strings.Replace(read("go.mod"), module, "example.com/program", 1) +
-			"require " + module + " v0.0.0\nreplace " + module + " => " + strconv.Quote(checkout) + "\n",
+		"go.mod":  "module example.com/program\n" + goLine,
+		"go.work": goLine + "use .\nuse " + strconv.Quote(checkout) + "\n",
 	}
 	examples := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("docs/operate/go.md"), -1)
 	if len(examples) < 2 {
