@@ -29,6 +29,10 @@ func (r *runner) binary(pkg string, s stage) string {
 
 // compile brings the test binaries of a stage up to date.
 func (r *runner) compile(ctx context.Context, s stage) error {
+	if s.replay {
+		r.compilingReplay.Lock()
+		defer r.compilingReplay.Unlock()
+	}
 	packages := map[string][]string{}
 	for _, c := range s.tests.byPackage() {
 		dir := filepath.Dir(r.binary(c[0].pkg, s))

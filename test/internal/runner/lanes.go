@@ -6,23 +6,27 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
 )
 
 // runStages runs the stages in two lanes, each in order. CPU-bound stages run alongside the others, on one
-// core and at the lowest priority, because tests with real parts spend much of their time waiting.
+// core and at the lowest priority, because tests with real parts spend much of their time waiting. Once those
+// have ended, both lanes take CPU-bound stages, because a simulation can use only one core.
 func (r *runner) runStages(ctx context.Context, stages []stage) []*outcome {
 	outcomes := make([]*outcome, len(stages))
+	taken := make([]atomic.Bool, len(stages))
 	lane := func(cpuBound bool) {
 		for n, s := range stages {
-			if s.cpuBound == cpuBound && outcomes[n] == nil && ctx.Err() == nil {
+			if s.cpuBound == cpuBound && ctx.Err() == nil && !taken[n].Swap(true) {
 				outcomes[n] = r.runStage(ctx, s)
 			}
 		}
 	}
 	// The first stage of all links the test binaries that both lanes use.
 	if len(stages) > 0 && stages[0].tier == testenv.TierUnit {
+		taken[0].Store(true)
 		outcomes[0] = r.runStage(ctx, stages[0])
 	}
 	r.sharing.Store(slices.ContainsFunc(stages, func(s stage) bool { return !s.cpuBound }))
@@ -30,6 +34,7 @@ func (r *runner) runStages(ctx context.Context, stages []stage) []*outcome {
 	wg.Go(func() { lane(true) })
 	lane(false)
 	r.sharing.Store(false)
+	lane(true)
 	wg.Wait()
 
 	outcomes = slices.DeleteFunc(outcomes, func(o *outcome) bool { return o == nil })

@@ -36,6 +36,8 @@ type runner struct {
 	machine *meter
 	// sharing is set while CPU-bound stages run alongside stages that depend on real time.
 	sharing atomic.Bool
+	// compilingReplay protects the overlay and the binary that all simulations share.
+	compilingReplay sync.Mutex
 	// setUp is the set of setup commands that have succeeded.
 	setUp sync.Map
 }

@@ -24,16 +24,18 @@ const (
 		"TestInterruptedSwapIsFinishedOnce|TestPostgresRestoresOverOneGiB|TestSettleFitsDefaultSharedMemory|" +
 		"TestReplayWithInvalidDatabase|TestRestoreUndoesDropDatabase|TestOldWorkersAreBounded"
 
+	// rareGC saves CPU in tests that allocate much and retain little.
+	rareGC = "GOGC=400"
+
 	crashTests = "TestCrashPoints.*"
 	buildDeb   = "make --no-print-directory deb"
 )
 
 func testStages(c catalog, cores int) []stage {
 	return []stage{
-		// The quick tests are short-lived and small, so collecting garbage less often saves CPU.
 		{
 			name: "unit", tier: testenv.TierUnit, tests: c.where(of(testenv.TierUnit)), reads: everything,
-			env: []string{"GOGC=400"}, binaries: cores + 1, parallel: 2,
+			env: []string{rareGC}, binaries: cores + 1, parallel: 2,
 		},
 		{name: "main-job", tier: testenv.TierTest, tests: c.where(of(testenv.TierTest))},
 	}
@@ -48,9 +50,10 @@ func ciStages(c catalog, cores int) []stage {
 	raced := func(t test) bool { return isConcurrent(t) && !isBulky(t) }
 	return inTier(testenv.TierCI, []stage{
 		{name: "lint", setup: []string{"make --no-print-directory lint"}, reads: everything, cpuBound: true},
-		{name: "pure", tests: c.where(in(pure + "|" + commands)), reads: everything, parallel: cores, cpuBound: true},
-		simStage("sim", c.where(not(named(drawn))), 1, 10),
+		// The longest stages that cannot be divided among cores go first.
 		simStage("scenarios", c.where(named("TestSimGenerated")), 1, 100),
+		simStage("sim", c.where(not(named(drawn))), 1, 10),
+		{name: "pure", tests: c.where(in(pure + "|" + commands)), reads: everything, env: []string{rareGC}, parallel: cores, cpuBound: true},
 		simStage("collisions", c.where(named("TestSimCollisions")), 1, eachPair),
 		{name: "crashes", tests: c.where(named(crashTests)), parallel: 1},
 		raceStage("race", parts.where(raced), 1, cores),
