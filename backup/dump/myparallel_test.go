@@ -43,9 +43,9 @@ const largeTables = `SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO', foreign_key_checks 
 CREATE TABLE a (id int AUTO_INCREMENT PRIMARY KEY, parent int, at timestamp, note longtext CHARSET utf8mb4, FOREIGN KEY (parent) REFERENCES z (id));
 CREATE TABLE keyless (n int, note text);
 CREATE TABLE z (id int PRIMARY KEY);
-INSERT INTO a SELECT CAST(seq AS SIGNED) - 4000, 1, FROM_UNIXTIME(seq), CONCAT(REPEAT(MD5(seq), 30), _utf8mb4 X'F09F9880', ''');\n') FROM seq_1_to_8000;
+INSERT INTO a SELECT CAST(seq AS SIGNED) - 4000, 1, FROM_UNIXTIME(seq), CONCAT(REPEAT(SHA2(seq, 256), 15), _utf8mb4 X'F09F9880', ''');\n') FROM seq_1_to_8000;
 UPDATE a SET note = REPEAT('x', 5 << 20), at = at WHERE id = 2000;
-INSERT INTO keyless SELECT seq, REPEAT(MD5(seq), 30) FROM seq_1_to_5000;
+INSERT INTO keyless SELECT seq, REPEAT(SHA2(seq, 256), 15) FROM seq_1_to_5000;
 INSERT INTO z VALUES (1);
 CREATE TRIGGER stamp BEFORE INSERT ON a FOR EACH ROW SET NEW.note = 'changed';
 CREATE USER one@localhost IDENTIFIED BY 'x' WITH MAX_USER_CONNECTIONS 1; GRANT ALL ON *.* TO one@localhost;
@@ -53,15 +53,28 @@ CREATE USER four@localhost IDENTIFIED BY 'x' WITH MAX_USER_CONNECTIONS 4; GRANT 
 
 func TestMariaDBLoadsLargeTablesInParallel(t *testing.T) {
 	t.Parallel()
-	db := dbtest.MariaDBWith(t, "--default-time-zone=+05:00")
+	loadsInParallel(t, "mariadb", dbtest.MariaDBWith(t, "--default-time-zone=+05:00"))
+}
+
+func TestMySQLLoadsLargeTablesInParallel(t *testing.T) {
+	t.Parallel()
+	db := dbtest.MySQL(t)
+	// MariaDB has these tables built in.
+	mySQL(db, `SET GLOBAL time_zone = '+05:00'; SET cte_max_recursion_depth = 8000;
+CREATE TABLE seq_1_to_8000 WITH RECURSIVE n (seq) AS (SELECT 1 UNION ALL SELECT seq + 1 FROM n WHERE seq < 8000) SELECT seq FROM n;
+CREATE TABLE seq_1_to_5000 SELECT seq FROM seq_1_to_8000 WHERE seq <= 5000;`)
+	loadsInParallel(t, "mysql", db)
+}
+
+func loadsInParallel(t *testing.T, engine string, db *dbtest.DB) {
 	mySQL(db, largeTables)
 	content := func(database string) string {
 		return mySQL(db, "USE "+database+"; SELECT COUNT(*), SUM(CRC32(CONCAT_WS('|', id, parent, at, HEX(note)))) FROM a; SELECT n FROM keyless;")
 	}
-	want, b := content("shop"), take(t, engineOf(t, "mariadb", db))
+	want, b := content("shop"), take(t, engineOf(t, engine, db))
 	load := func(into string, cores int, env, extraEnv []string) (clients int64, err error) {
 		at := &loaders{Env: slices.Concat(db.Env, env), database: into, extraEnv: extraEnv}
-		e, err := dump.New(dump.Options{Engine: "mariadb", Cores: cores}, at)
+		e, err := dump.New(dump.Options{Engine: engine, Cores: cores}, at)
 		must(t, err)
 		_, err = e.Load(t.Context(), bytes.NewReader(b.data), b.content, into)
 		return at.started.Load(), err

@@ -122,6 +122,8 @@ func mysql(t *testing.T) kind {
 	sql := func(text string) string {
 		return db.Must(text, db.Client, "-uroot", "-BN", "--raw", "--default-character-set=utf8mb4", "shop")
 	}
+	// Unlike MariaDB, MySQL runs events by default, and one in mysql.sql would delete the orders.
+	sql("SET GLOBAL event_scheduler = OFF;")
 	return kind{
 		name: "mysql", db: db, at: engineOf(t, "mysql", db),
 		fill: func() { sql(testdata(t, "mysql.sql")) },
