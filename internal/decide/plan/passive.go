@@ -66,10 +66,29 @@ func (r *round) isBeyondRecovery(s state.Service, i state.Instance, a state.Avoi
 	if c := r.Traffic[i.ID]; c.Requests >= passiveLeast && c.ErrorRate() <= passiveOthers {
 		return false
 	}
+	if a.Symptom != state.SymptomErrors && r.mayHaveUnseenLoad() {
+		return false
+	}
 	if a.Symptom == state.SymptomSlow {
 		return a.Lasted >= replaceSlowAfter
 	}
 	return a.Lasted >= replaceFailingAfter
+}
+
+// mayHaveUnseenLoad reports whether a host with clients is lost, or has returned too recently for its backlog to be
+// gone. It may have lost only the leader, and then overloads the few instances that it reaches.
+func (r *round) mayHaveUnseenLoad() bool {
+	for h := range r.Cluster.Hosts.Values() {
+		if h.IsLost() && !r.Cluster.InPool(h.Name) {
+			return true
+		}
+	}
+	for e := range r.Cluster.Events.Values() {
+		if e.Kind == state.EventHostBack && !r.elapsed(e.At, replaceSlowAfter) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayReplaceAvoided limits the rate of replacements, since a new instance may have the same trouble.

@@ -64,6 +64,28 @@ func TestPassiveHealthCheck(t *testing.T) {
 	}
 }
 
+func TestSlowInstanceStaysWhileALostHostMayOverloadIt(t *testing.T) {
+	for symptom, whileLost := range map[state.Symptom]bool{state.SymptomErrors: true, state.SymptomSlow: false, state.SymptomHangs: false} {
+		w := serving(t, public("v1", 3))
+		isReplaced := func() bool {
+			w.steps(w.avoidingFirst(symptom, time.Hour))
+			return strings.Contains(w.last(state.EventInstanceDraining), "has not recovered")
+		}
+		w.host("b")
+		w.must(state.LoseHost{Name: "b"})
+		if got := isReplaced(); got != whileLost {
+			t.Errorf("%s: replaced while a host is lost: %v", symptom, got)
+		}
+		w.must(state.HostReturned{Name: "b"}, state.DrainHost{Name: "b"})
+		if got := isReplaced(); got != whileLost {
+			t.Errorf("%s: replaced as the host returns: %v", symptom, got)
+		}
+		if w.now = w.now.Add(time.Minute); !isReplaced() {
+			t.Errorf("%s: it is never replaced", symptom)
+		}
+	}
+}
+
 // avoidingFirst returns a view in which nginx avoids the first ready instance.
 func (w *world) avoidingFirst(symptom state.Symptom, lasted time.Duration) plan.View {
 	for i := range w.Instances.Values() {

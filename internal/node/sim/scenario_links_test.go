@@ -49,6 +49,15 @@ func linkScenarios() map[string]scenario {
 			all[size+" instances and a link that is cut "+name] = sc
 		}
 	}
+	// The lost host may reach only one instance, and overloads it.
+	for _, empty := range []string{"a", "c"} {
+		sc := scenario{rate: 130, hosts: []hostSize{roomyHost(), roomyHost(), roomyHost()}, project: siteProject()}
+		sc.hosts[2].spareMiB *= 4
+		sc.project.set("web", keyReplicas, "3")
+		sc.project.set("web", "deploy.placement.constraints", "[node.hostname!="+empty+"]")
+		sc.steps = []step{{action: "cut-link", settled: true, n: toLeader, lasts: 8 * time.Minute}, {action: "wait", after: 10 * time.Minute}}
+		all["a busy site without an instance on "+empty+" and a link that is cut"] = sc
+	}
 	return all
 }
 
