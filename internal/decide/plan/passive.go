@@ -78,8 +78,10 @@ func (r *round) isBeyondRecovery(s state.Service, i state.Instance, a state.Avoi
 // mayHaveUnseenLoad reports whether a host with clients is lost, or has returned too recently for its backlog to be
 // gone. It may have lost only the leader, and then overloads the few instances that it reaches.
 func (r *round) mayHaveUnseenLoad() bool {
+	// A host that is simply dead must not keep hung instances forever.
+	const patience = time.Hour
 	for h := range r.Cluster.Hosts.Values() {
-		if h.IsLost() && !r.Cluster.InPool(h.Name) {
+		if h.IsLost() && !r.Cluster.InPool(h.Name) && !r.elapsed(h.Lost, patience) {
 			return true
 		}
 	}

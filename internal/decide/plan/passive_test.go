@@ -86,6 +86,17 @@ func TestSlowInstanceStaysWhileALostHostMayOverloadIt(t *testing.T) {
 	}
 }
 
+func TestDeadHostDoesNotKeepAHungInstance(t *testing.T) {
+	w := serving(t, public("v1", 3))
+	w.host("b")
+	w.must(state.LoseHost{Name: "b"})
+	w.now = w.now.Add(time.Hour)
+	w.steps(w.avoidingFirst(state.SymptomHangs, time.Hour))
+	if got := w.last(state.EventInstanceDraining); !strings.Contains(got, "has not recovered") {
+		t.Errorf("the last drain is %q", got)
+	}
+}
+
 // avoidingFirst returns a view in which nginx avoids the first ready instance.
 func (w *world) avoidingFirst(symptom state.Symptom, lasted time.Duration) plan.View {
 	for i := range w.Instances.Values() {
