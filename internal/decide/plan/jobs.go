@@ -242,7 +242,8 @@ func (r *round) jobBeforeReplaced(s state.Service) string {
 			if !i.Active() || why == "" {
 				continue
 			}
-			if !s.Scheduled() || !(r.Cluster.Rollout.Stalled || r.elapsed(run.Due, patience)) {
+			isStalled := r.Cluster.Rollout.Stalled && r.Cluster.Rollout.Of(other.Name)
+			if !s.Scheduled() || !(isStalled || r.elapsed(run.Due, patience)) {
 				return "waiting for " + i.Name + " to be replaced: " + why
 			}
 		}

@@ -204,3 +204,25 @@ func TestInstancesThatShareDataOfAHostStayThere(t *testing.T) {
 		}
 	}
 }
+
+func TestScheduledRunWaitsForARestartDuringAnotherServicesStall(t *testing.T) {
+	db := state.Service{Name: "db", Hash: "d1", Replicas: 1, Stateful: true}
+	report := state.Service{
+		Name: "report", Hash: "r1", Replicas: 1, Job: &state.Job{Attempts: 1, Schedule: "@yearly"},
+		DependsOn: []state.Dependency{{Service: "db", Healthy: true}},
+	}
+	w := empty(t)
+	w.release(db, report, web("v1", 1))
+	for range 4 {
+		w.round()
+		w.ready()
+		w.now = w.now.Add(state.DefaultMonitor)
+	}
+	w.release(db, report, web("v2", 1))
+	w.round()
+	w.must(state.StallRollout{Revision: w.Rollout.Revision, Why: "web does not fit"})
+	w.must(state.RestartService{Service: "db", By: "root"}, state.RunJob{Service: "report", By: "schedule"})
+	if steps := strings.Join(w.round(), "\n"); !strings.Contains(steps, "drain db-1") || strings.Contains(steps, "place report-1") {
+		t.Errorf("want the restart without the run, got:\n%s", steps)
+	}
+}
