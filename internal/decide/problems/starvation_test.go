@@ -68,7 +68,9 @@ func TestFullHostIsNotBlamedWithoutEvidence(t *testing.T) {
 func TestSilentDatabaseFollowsAFullHostOnlyIfItWaitsForACore(t *testing.T) {
 	for wait, cause := range map[float64]string{0.9: "host_cpu host a", 0: ""} {
 		v := fullHost(0.15)
-		check(&v, problems.Check{Name: "database:db-1", Severity: state.SeverityError, Since: now.Add(-20 * time.Second), Detail: "no response in time"})
+		since := now.Add(-3 * time.Minute)
+		v.Cluster.Onsets = v.Cluster.Onsets.Put("host_cpu host a", state.Onset{Since: since})
+		check(&v, problems.Check{Name: "database:db-1", Severity: state.SeverityError, Since: since, Detail: "no response in time"})
 		v.Samples[state.InstanceID("db", 1, 1)] = autoscale.Sample{CPUCores: 0.01, CPUWait: wait}
 		all := problems.Find(v)
 		if len(all) == 0 {
