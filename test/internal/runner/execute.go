@@ -65,8 +65,11 @@ func (r *runner) command(ctx context.Context, s stage, name string, args ...stri
 	}
 	// A change must not fail on a rare case that it has nothing to do with. The full tier looks for those.
 	env = append(env, "RAPID_SEED="+cmp.Or(os.Getenv("RAPID_SEED"), fmt.Sprint(max(1, s.seed))))
-	if s.cpuBound && r.sharing.Load() {
+	if s.cpuBound {
+		// A stage that starts later must not starve one that has started alongside the real parts.
 		name, args = "nice", append([]string{"-n", "19", name}, args...)
+	}
+	if s.cpuBound && r.sharing.Load() {
 		env = append(env, "GOMAXPROCS=1")
 	}
 	cmd := exec.CommandContext(ctx, name, args...)
