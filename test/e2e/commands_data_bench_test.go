@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/backup/dump/dbtest"
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/test/internal/timing"
 )
 
 // dataShape is the content of a store: a number of tables or directories, and the rows, keys or files in each.
@@ -212,11 +213,11 @@ func (s storeBench) writeFiles(d dataShape) {
 }
 
 // row times a command of "supervisord backup" beside a script.
-func (s storeBench) row(name, floor string, args ...string) timing {
-	return timing{
-		name:  fmt.Sprintf("`backup %s`, %s", args[0], name),
-		ours:  func() { s.backup(args...) },
-		floor: func() { s.script("", floor) },
+func (s storeBench) row(name, floor string, args ...string) timing.Row {
+	return timing.Row{
+		Name:  fmt.Sprintf("`backup %s`, %s", args[0], name),
+		Ours:  func() { s.backup(args...) },
+		Floor: func() { s.script("", floor) },
 	}
 }
 
@@ -247,9 +248,9 @@ func timeDataCommands(b *testing.B) {
 					s := startStore(b, store)
 					store.fill(s, shape)
 					name := store.name + ", " + shape.name
-					s.row(name, store.dump, "now", "store").measure(b)
-					s.row(name, store.load, "restore", "store", "--at", "latest", "--yes", "--again").measure(b)
-					s.row(name, store.verify, "verify", "store", "--at", "latest").measure(b)
+					measure(s.row(name, store.dump, "now", "store"))
+					measure(s.row(name, store.load, "restore", "store", "--at", "latest", "--yes", "--again"))
+					measure(s.row(name, store.verify, "verify", "store", "--at", "latest"))
 					s.reportPeakMemory(b)
 				})
 			}
@@ -262,7 +263,7 @@ func timeDataCommands(b *testing.B) {
 			for ; taken < backups; taken++ {
 				s.backup("now", "store")
 			}
-			s.row(fmt.Sprint(backups, " backups"), "ls -lR "+filepath.Join(s.Dir, "backups"), "list").measure(b)
+			measure(s.row(fmt.Sprint(backups, " backups"), "ls -lR "+filepath.Join(s.Dir, "backups"), "list"))
 		}
 	})
 }

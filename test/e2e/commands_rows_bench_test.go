@@ -11,20 +11,22 @@ import (
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
+	"github.com/supervisord/supervisord/test/internal/timing"
 )
 
 // timeQueries times the commands that only read. Their floor is a list of the containers.
 func (r *commandRig) timeQueries() {
-	var local, remote []timing
+	var local, remote []timing.Row
 	for _, line := range []string{
 		"status", "ps", "top", "top web", "events", "revisions", "revisions show 1", "revisions diff 1 1", "hosts", "volumes",
 		"databases", "certs", "alerts", "audit", "projects", "why web", "backup list", "api-token list", "whoami",
 		"export kubernetes", "deploy --dry-run -f docker-compose.prod.yml", "up", "ui",
 	} {
 		name := "`" + line + "`"
-		local = append(local, timing{name: name, ours: r.commands(line), floor: r.shell("docker ps")})
-		remote = append(remote, timing{name: name, ours: func() { r.cli(r.remote, line) }, floor: r.shell("ssh 127.0.0.1 docker ps")})
+		local = append(local, timing.Row{Name: name, Ours: r.commands(line), Floor: r.shell("docker ps")})
+		remote = append(remote, timing.Row{Name: name, Ours: func() { r.cli(r.remote, line) }, Floor: r.shell("ssh 127.0.0.1 docker ps")})
 	}
 	measureSlowest("commands that change nothing", local)
 	measureSlowest("of those over SSH", remote)
@@ -36,14 +38,14 @@ func (r *commandRig) timeAPI() {
 	}}
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: time.Minute}
-	var rows []timing
+	var rows []timing.Row
 	for _, path := range []string{
 		"/metrics", "/metrics/cluster", "/admin/monitoring/health", "/admin/monitoring/system/metrics", "/v1/status", "/v1/services",
 		"/v1/services/web", "/v1/services/web/top", "/v1/instances", "/v1/decisions", "/v1/series?metric=instances", "/v1/events",
 		"/v1/revisions", "/v1/volumes", "/v1/hosts", "/v1/alerts", "/v1/logs?tail=100",
 	} {
 		get := func() { r.check(discard(client, "http://localhost"+path)) }
-		rows = append(rows, timing{name: "`" + path + "`", ours: get, floor: r.shell("docker ps")})
+		rows = append(rows, timing.Row{Name: "`" + path + "`", Ours: get, Floor: r.shell("docker ps")})
 	}
 	measureSlowest("routes of the API", rows)
 }
@@ -54,14 +56,14 @@ func (r *commandRig) timeWebUI() {
 	r.check(err)
 	tab := r.signedInTab()
 	defer tab.Close()
-	var rows []timing
+	var rows []timing.Row
 	for _, view := range []string{"", "services/web", "services/talker/logs", "instances", "hosts", "jobs", "revisions", "alerts", "logs", "events"} {
 		load := func() {
 			tab.Go(code.Page + "#/" + view)
 			tab.Has("main h1", 1)
 			tab.Has(".loading", 0)
 		}
-		rows = append(rows, timing{name: "`#/" + view + "`", ours: load, floor: func() { tab.Go(code.Page + "runbooks") }})
+		rows = append(rows, timing.Row{Name: "`#/" + view + "`", Ours: load, Floor: func() { tab.Go(code.Page + "runbooks") }})
 	}
 	measureSlowest("views of the web UI", rows)
 }
@@ -82,8 +84,8 @@ func (r *commandRig) timeStreams() {
 				r.feed(stdin, through, line)
 			}
 		}
-		fmt.Println(timing{name: name, ours: ours(r.local), floor: r.shell("docker " + floor + " <large")}.run())
-		fmt.Println(timing{name: name + ", SSH", ours: ours(r.remote), floor: r.shell("docker -H ssh://127.0.0.1 " + floor + " <large")}.run())
+		measure(timing.Row{Name: name, Ours: ours(r.local), Floor: r.shell("docker " + floor + " <large")})
+		measure(timing.Row{Name: name + ", SSH", Ours: ours(r.remote), Floor: r.shell("docker -H ssh://127.0.0.1 " + floor + " <large")})
 	}
 	lines := fmt.Sprintf(" of %d lines", usualLines*r.size)
 	both("`logs`"+lines, "logs talker", "logs "+talker)
@@ -113,19 +115,19 @@ func (r *commandRig) timeReleases() {
 			r.cli(through, "up")
 		}
 	}
-	rows := []timing{
-		{name: "`up`", ours: deploy(r.local)},
-		{name: "`up` over SSH", ours: deploy(r.remote)},
-		{name: "`rollback`", ours: r.commands("rollback")},
-		{name: "`restart`", ours: r.commands("restart web")},
+	rows := []timing.Row{
+		{Name: "`up`", Ours: deploy(r.local)},
+		{Name: "`up` over SSH", Ours: deploy(r.remote)},
+		{Name: "`rollback`", Ours: r.commands("rollback")},
+		{Name: "`restart`", Ours: r.commands("restart web")},
 	}
 	if r.size > 1 {
 		// Each round takes a minute, and the others replace the instances in the same way.
 		rows = rows[:1]
 	}
 	for _, row := range rows {
-		row.name, row.floor, row.waits = fmt.Sprintf("%s, replacing %d instances", row.name, n), replace, state.DefaultMonitor
-		fmt.Println(row.run())
+		row.Name, row.Floor, row.Waits = fmt.Sprintf("%s, replacing %d instances", row.Name, n), replace, state.DefaultMonitor
+		measure(row)
 	}
 }
 
@@ -133,13 +135,13 @@ func (r *commandRig) timeInstances() {
 	n := usualInstances * r.size
 	startAndRemove := func() { r.remove(r.launch(n, n)) }
 	once := r.shell(fmt.Sprintf("docker run --rm -v /bin:/bin -v /lib:/lib -v /lib64:/lib64 -v /usr:/usr --entrypoint /bin/true %s", r.image))
-	for _, row := range []timing{
-		{name: fmt.Sprintf("`scale` by %d and back", n), ours: func() { r.scale(2 * n); r.scale(n) }, floor: startAndRemove},
-		{name: fmt.Sprintf("`stop` and `start` of %d instances", n), ours: r.commands("stop web", "start web"), floor: startAndRemove},
-		{name: "`run-once`", ours: r.commands("run-once talker -- true"), floor: once},
-		{name: "`run-job`", ours: r.commands("run-job chore"), floor: once},
+	for _, row := range []timing.Row{
+		{Name: fmt.Sprintf("`scale` by %d and back", n), Ours: func() { r.scale(2 * n); r.scale(n) }, Floor: startAndRemove},
+		{Name: fmt.Sprintf("`stop` and `start` of %d instances", n), Ours: r.commands("stop web", "start web"), Floor: startAndRemove},
+		{Name: "`run-once`", Ours: r.commands("run-once talker -- true"), Floor: once},
+		{Name: "`run-job`", Ours: r.commands("run-job chore"), Floor: once},
 	} {
-		fmt.Println(row.run())
+		measure(row)
 	}
 }
 
@@ -149,10 +151,30 @@ func (r *commandRig) scale(n int) {
 	r.ready(n + usualServices*r.size + 1)
 }
 
+// timeTrials times a canary and a side project, which each add a few instances beside the site.
+func (r *commandRig) timeTrials() {
+	measure(timing.Row{
+		Name: "`deploy --canary` and `abort`", Before: r.writeProject,
+		Ours:  r.commands("deploy -f docker-compose.prod.yml --canary 10%", "abort"),
+		Floor: func() { r.remove(r.launch(r.size, r.size)) },
+	})
+	testenv.WriteFiles(r.t, r.work, map[string]string{"side.yml": fmt.Sprintf(
+		"services:\n  web: {image: %s, environment: {PLAIN: '1'}, deploy: {replicas: %d}, x-ingress: {hosts: [side.localhost], port: 4000}}\n", r.image, r.size)})
+	measure(timing.Row{
+		Name: "`up` of a side project and `projects remove`", Waits: state.DefaultMonitor,
+		Ours: r.commands("--project side up -f side.yml", "projects remove side --yes"),
+		Floor: func() {
+			r.docker("network", "create", "timed_floor")
+			r.remove(r.launch(r.size, r.size))
+			r.docker("network", "rm", "timed_floor")
+		},
+	})
+}
+
 func (r *commandRig) timeProject() {
 	n := (usualInstances+usualServices)*r.size + 1
-	fmt.Println(timing{
-		name: fmt.Sprintf("`down` and `up` of %d instances", n), ours: r.commands("down --yes", "up"),
-		floor: func() { r.remove(r.launch(n, n)) }, waits: state.DefaultMonitor,
-	}.run())
+	measure(timing.Row{
+		Name: fmt.Sprintf("`down` and `up` of %d instances", n), Ours: r.commands("down --yes", "up"),
+		Floor: func() { r.remove(r.launch(n, n)) }, Waits: state.DefaultMonitor,
+	})
 }
