@@ -38,6 +38,10 @@ func (v View) attribute(all []Problem) {
 			if cause.Key != kind {
 				continue
 			}
+			// A condition has no start of its own until Find adds the recorded one.
+			if since, recorded := recordedSince(v.Cluster, cause.Ref); recorded && cause.Since.IsZero() {
+				cause.Since = since
+			}
 			for n, p := range all {
 				if p.Cause == "" && v.explains(cause, p) && all[root(c)].Ref != p.Ref {
 					all[n].Cause = cause.Ref

@@ -47,8 +47,7 @@ func (v View) followsStarvation(p, cause Problem, host string) bool {
 	isSlow := slices.Contains([]Key{Overloaded, Latency, LatencyUnmet, Bottleneck, HostFull}, p.Key)
 	isHeldBack := failing(p.Key) && v.Decisions[p.Service].Reason == autoscale.ReasonHostFull
 	isSilenced := p.Key == DatabaseDown && v.isStarvedOn(p.Service, host)
-	recorded, _ := recordedSince(v.Cluster, cause.ID())
-	if !(isSlow || isHeldBack || isSilenced) || predates(p, cmp.Or(cause.Since, recorded, v.Now)) || !v.runsOn(p.Service, host) {
+	if !(isSlow || isHeldBack || isSilenced) || predates(p, cmp.Or(cause.Since, v.Now)) || !v.runsOn(p.Service, host) {
 		return false
 	}
 	_, isMost := v.foreignCPU(host)
