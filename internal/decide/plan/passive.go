@@ -66,22 +66,20 @@ func (r *round) isBeyondRecovery(s state.Service, i state.Instance, a state.Avoi
 	if c := r.Traffic[i.ID]; c.Requests >= passiveLeast && c.ErrorRate() <= passiveOthers {
 		return false
 	}
-	if a.Symptom != state.SymptomErrors && r.mayHaveUnseenLoad() {
-		return false
-	}
+	limit := replaceFailingAfter
 	if a.Symptom == state.SymptomSlow {
-		return a.Lasted >= replaceSlowAfter
+		limit = replaceSlowAfter
 	}
-	return a.Lasted >= replaceFailingAfter
+	return a.Lasted >= limit && (a.Symptom == state.SymptomErrors || !r.mayHaveUnseenLoad())
 }
 
-// mayHaveUnseenLoad reports whether a host with clients is lost, or has returned too recently for its backlog to be
+// mayHaveUnseenLoad reports whether a host is lost, or has returned too recently for its backlog to be
 // gone. It may have lost only the leader, and then overloads the few instances that it reaches.
 func (r *round) mayHaveUnseenLoad() bool {
 	// A host that is simply dead must not keep hung instances forever.
 	const patience = time.Hour
 	for h := range r.Cluster.Hosts.Values() {
-		if h.IsLost() && !r.Cluster.InPool(h.Name) && !r.elapsed(h.Lost, patience) {
+		if h.IsLost() && !r.elapsed(h.Lost, patience) {
 			return true
 		}
 	}
