@@ -460,7 +460,7 @@ func (w *world) checkStart(b *box) {
 		if s.Stateful && other.definition.Stateful && !s.HasStandby() && !other.definition.HasStandby() {
 			w.fail("stateful-runs-alone", "%s starts while %s runs", b.instance, other.instance)
 		}
-		if !w.placed[other.instance].canary && i.Role == state.RoleServing && !i.Parking && (!s.Global || other.host == b.host) {
+		if !w.placed[other.instance].canary && i.Role == state.RoleServing && !i.Parking && !w.isStaleRestart(other) && (!s.Global || other.host == b.host) {
 			alongside++
 		}
 	}
@@ -469,14 +469,20 @@ func (w *world) checkStart(b *box) {
 	if s.Global {
 		limit = 1
 	}
-	// A host restarts crashed containers until it has caught up, even if they have been replaced.
-	if i, _ := w.latest.Instances.Get(b.instance); facts.stopFirst && alongside > limit && (!b.revived || i.Active()) {
+	if facts.stopFirst && alongside > limit && !w.isStaleRestart(b) {
 		w.fail("stop-first-count", "%s starts as container %d of %d desired", b.instance, alongside, limit)
 	}
 	w.checkMemory(b)
 	if s.Once() {
 		w.checkJobStart(b)
 	}
+}
+
+// isStaleRestart reports whether a container has been restarted although its instance is given up. A host
+// restarts crashed containers until it has caught up.
+func (w *world) isStaleRestart(b *box) bool {
+	i, _ := w.latest.Instances.Get(b.instance)
+	return b.revived && !i.Active()
 }
 
 // checkMemory checks that the limits of a host's containers fit in its memory once b has started.
