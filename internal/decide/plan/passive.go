@@ -70,16 +70,17 @@ func (r *round) isBeyondRecovery(s state.Service, i state.Instance, a state.Avoi
 	if a.Symptom == state.SymptomSlow {
 		limit = replaceSlowAfter
 	}
-	return a.Lasted >= limit && (a.Symptom == state.SymptomErrors || !r.mayHaveUnseenLoad())
+	return a.Lasted >= limit && (a.Symptom == state.SymptomErrors || !r.mayHaveUnseenLoad(s))
 }
 
-// mayHaveUnseenLoad reports whether a host is lost, or has returned too recently for its backlog to be
+// mayHaveUnseenLoad reports whether a host with clients of a service is lost, or has returned too recently for its backlog to be
 // gone. It may have lost only the leader, and then overloads the few instances that it reaches.
-func (r *round) mayHaveUnseenLoad() bool {
+func (r *round) mayHaveUnseenLoad(s state.Service) bool {
 	// A host that is simply dead must not keep hung instances forever.
 	const patience = time.Hour
 	for h := range r.Cluster.Hosts.Values() {
-		if h.IsLost() && !r.elapsed(h.Lost, patience) {
+		hasClients := !r.Cluster.InPool(h.Name) || s.IsInternal()
+		if h.IsLost() && hasClients && !r.elapsed(h.Lost, patience) {
 			return true
 		}
 	}

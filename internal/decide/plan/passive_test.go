@@ -8,6 +8,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/decide/plan"
 	"github.com/supervisord/supervisord/internal/state"
+	"github.com/supervisord/supervisord/lbconfig"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
 
@@ -94,6 +95,24 @@ func TestDeadHostDoesNotKeepAHungInstance(t *testing.T) {
 	w.steps(w.avoidingFirst(state.SymptomHangs, time.Hour))
 	if got := w.last(state.EventInstanceDraining); !strings.Contains(got, "has not recovered") {
 		t.Errorf("the last drain is %q", got)
+	}
+}
+
+func TestLostPoolMachineKeepsOnlyAnInternalInstance(t *testing.T) {
+	for _, isInternal := range []bool{false, true} {
+		s := public("v1", 3)
+		if isInternal {
+			s.Ingress.Internal = &lbconfig.Internal{}
+		}
+		w := serving(t, s)
+		w.host("b")
+		w.must(state.LoseHost{Name: "b"})
+		w.Machines = w.Machines.Put("b", state.Machine{Name: "b", Phase: state.MachineJoined, PhaseAt: w.now})
+		w.now = w.now.Add(5 * time.Minute)
+		w.steps(w.avoidingFirst(state.SymptomHangs, 5*time.Minute))
+		if got := w.last(state.EventInstanceDraining); strings.Contains(got, "has not recovered") == isInternal {
+			t.Errorf("internal: %v; the last drain is %q", isInternal, got)
+		}
 	}
 }
 
