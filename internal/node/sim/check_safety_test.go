@@ -460,7 +460,10 @@ func (w *world) checkStart(b *box) {
 		if s.Stateful && other.definition.Stateful && !s.HasStandby() && !other.definition.HasStandby() {
 			w.fail("stateful-runs-alone", "%s starts while %s runs", b.instance, other.instance)
 		}
-		if !w.placed[other.instance].canary && i.Role == state.RoleServing && !i.Parking && !w.isStaleRestart(other) && (!s.Global || other.host == b.host) {
+		if w.isStaleRestart(other) && w.latest.OnLostHost(i) {
+			continue
+		}
+		if !w.placed[other.instance].canary && i.Role == state.RoleServing && !i.Parking && (!s.Global || other.host == b.host) {
 			alongside++
 		}
 	}
