@@ -153,10 +153,12 @@ func (r *commandRig) scale(n int) {
 
 // timeTrials times a canary and a side project, which each add a few instances beside the site.
 func (r *commandRig) timeTrials() {
+	// A tenth of the requests needs one instance for every nine.
+	canaries := (usualInstances*r.size + 8) / 9
 	measure(timing.Row{
 		Name: "`deploy --canary` and `abort`", Before: r.writeProject,
 		Ours:  r.commands("deploy -f docker-compose.prod.yml --canary 10%", "abort"),
-		Floor: func() { r.remove(r.launch(r.size, r.size)) },
+		Floor: func() { r.remove(r.launch(canaries, canaries)) },
 	})
 	testenv.WriteFiles(r.t, r.work, map[string]string{"side.yml": fmt.Sprintf(
 		"services:\n  web: {image: %s, environment: {PLAIN: '1'}, deploy: {replicas: %d}, x-ingress: {hosts: [side.localhost], port: 4000}}\n", r.image, r.size)})
