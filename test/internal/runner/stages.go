@@ -44,6 +44,7 @@ func tools() map[string]string {
 		"internal/project/compose.TestThirdPartyComposeFiles": "needs compose files; see make test-compose-files",
 		"internal/ingress/certs.TestHook":                     "is the DNS hook of other tests",
 		"backup/dump.TestPostgresOfAnotherRelease":            "runs in a container of the stage databases-across",
+		"test/hosts.TestCommandTimes":                         "is a benchmark",
 		"test/e2e.TestRehearsalOfMajorUpgrade":                "runs in the stage databases-postgres18",
 		"internal/state.TestWriteAdoptionLog":                 fixture,
 		"internal/state.TestWriteStoreLog":                    fixture,
