@@ -233,7 +233,7 @@ func testCallsOverGRPC(t *testing.T, p *private) {
 	transport := &http.Transport{Protocols: &plainHTTP2, MaxConnsPerHost: 1}
 	defer transport.CloseIdleConnections()
 	served := map[string]int{}
-	for range 10 {
+	for n := range 11 {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+p.calling("rpc").public+"/chat.Chat/Talk", strings.NewReader("ping"))
 		if err != nil {
 			t.Fatal(err)
@@ -248,7 +248,10 @@ func testCallsOverGRPC(t *testing.T, p *private) {
 		if err != nil || resp.Trailer.Get("Grpc-Status") != "0" {
 			t.Fatalf("%q, trailers %v, %v", body, resp.Trailer, err)
 		}
-		served[string(body)]++
+		// A worker starts with random credits, which can give one instance the first two calls.
+		if n > 0 {
+			served[string(body)]++
+		}
 	}
 	if served["one rpc:50051 ping"] != 5 || served["two rpc:50051 ping"] != 5 {
 		t.Errorf("one connection's calls got %v", served)
