@@ -40,7 +40,7 @@ func BenchmarkCommands(b *testing.B) {
 			}{
 				{"queries", r.timeQueries}, {"api", r.timeAPI}, {"ui", r.timeWebUI}, {"streams", r.timeStreams},
 				{"releases", r.timeReleases}, {"instances", r.timeInstances}, {"trials", r.timeTrials},
-				{"project", r.timeProject},
+				{"changes", r.timeChanges}, {"project", r.timeProject}, {"adoption", r.timeAdoption},
 			} {
 				b.Run(group.name, func(b *testing.B) {
 					parent := r.t

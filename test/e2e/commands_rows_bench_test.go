@@ -8,8 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/supervisord/supervisord/internal/ingress/certs/certstest"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/internal/testkit/testenv"
 	"github.com/supervisord/supervisord/supervisor/api"
@@ -118,6 +120,10 @@ func (r *commandRig) timeReleases() {
 	rows := []timing.Row{
 		{Name: "`up`", Ours: deploy(r.local)},
 		{Name: "`up` over SSH", Ours: deploy(r.remote)},
+		{Name: "`deploy --canary` and `promote`", Ours: func() {
+			r.writeProject()
+			r.commands("deploy -f docker-compose.prod.yml --canary 10%", "promote --force")()
+		}},
 		{Name: "`rollback`", Ours: r.commands("rollback")},
 		{Name: "`restart`", Ours: r.commands("restart web")},
 	}
@@ -170,6 +176,40 @@ func (r *commandRig) timeTrials() {
 			r.remove(r.launch(r.size, r.size))
 			r.docker("network", "rm", "timed_floor")
 		},
+	})
+}
+
+// timeChanges times the commands that change something without starting a container.
+func (r *commandRig) timeChanges() {
+	cert, key := certstest.NewAuthority(r.t).Issue(r.t, "secure.localhost")
+	const site = "services:\n  web: {image: %s, environment: {PLAIN: '1'}, x-ingress: {hosts: [secure.localhost], port: 4000, tls: manual, static: [{path: /assets/, max_age: 1h}]}}\n"
+	testenv.WriteFiles(r.t, r.work, map[string]string{"cert.pem": cert, "key.pem": key, "secure.yml": fmt.Sprintf(site, r.image)})
+	r.cli(r.local, "--project secure deploy -f secure.yml --detach")
+	defer r.cli(r.local, "projects remove secure --yes")
+	var rows []timing.Row
+	for _, lines := range [][]string{
+		{"--project secure certs import secure.localhost --cert cert.pem --key key.pem"}, {"--project secure cache purge web"},
+		{"silence web 1h", "silence web off"}, {"api-token create timed", "api-token revoke timed"},
+	} {
+		rows = append(rows, timing.Row{Name: "`" + lines[0] + "`", Ours: r.commands(lines...), Floor: r.shell("docker ps")})
+	}
+	measureSlowest("small changes", rows)
+}
+
+// timeAdoption times the takeover of a container that Docker's client has started.
+func (r *commandRig) timeAdoption() {
+	const roomy = "  roomy: {image: %s, environment: {PLAIN: '1'}, x-autoscale: {min: 1, max: 20}}"
+	r.shell("{ cat docker-compose.prod.yml; echo \"" + fmt.Sprintf(roomy, r.image) + "\"; } >roomy.yml")()
+	r.cli(r.local, "up -f roomy.yml")
+	var foreign []string
+	measure(timing.Row{
+		Name:   "`adopt` and `adopt finish`",
+		Before: func() { foreign = r.launch(1, 1) },
+		Ours: func() {
+			name := strings.TrimPrefix(r.docker("inspect", "-f", "{{.Name}}", foreign[0]), "/")
+			r.commands("adopt --yes --container "+name+"=roomy", "adopt finish roomy")()
+		},
+		Floor: func() { r.remove(append(foreign, r.launch(1, 1)...)) },
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,6 +51,7 @@ func TestCommandTimes(t *testing.T) {
 	r.timeMoves()
 	r.timeSwitch()
 	r.timeUpload()
+	r.timeRecovery()
 }
 
 func (r timedRig) measure(row timing.Row) { fmt.Println(row.Run(*commandRounds)) }
@@ -177,4 +179,25 @@ func (r timedRig) timeSwitch() {
 			pair.await(r.Hosts[0], "synchronous", func(s api.Standby) bool { return s.State == "synchronous" })
 		},
 	})
+}
+
+// timeRecovery can run only once, because it costs a host. It restores nothing, since the rows for restores have that part.
+func (r timedRig) timeRecovery() {
+	at := slices.IndexFunc(r.Hosts, func(h *hosts.Host) bool {
+		return r.exec(h, "docker", "ps", "-q", "-f", "label=io.supervisord.service=files") != ""
+	})
+	lost, other := r.Hosts[at], r.Hosts[(at+1)%len(r.Hosts)]
+	r.exec(other, "docker", "volume", "rm", "-f", "supervisord_files")
+	r.must(lost.Kill(r.Context()))
+	r.eventually(lost.Name+" is lost", remoteWait, func() string {
+		status, err := other.Status(r.Context())
+		if err != nil || !slices.ContainsFunc(status.Hosts, func(h api.Host) bool { return h.State == api.HostLost }) {
+			return fmt.Sprint("no host is lost: ", err)
+		}
+		return ""
+	})
+	fmt.Println(timing.Row{
+		Name: "`data recover --empty`", Floor: r.script("ssh root@" + other.Name + " " + runWeb),
+		Ours: r.commands(fmt.Sprintf("--url ssh://root@%s data recover files --empty --on %[1]s --yes", other.Name)),
+	}.Run(1))
 }
