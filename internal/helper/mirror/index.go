@@ -111,11 +111,18 @@ type entry struct {
 	Attributes map[string][]byte
 }
 
+// describes reports whether a file has the entry's size, owner, mode and time.
+func (e entry) describes(info fs.FileInfo) bool {
+	s := info.Sys().(*syscall.Stat_t)
+	return info.Size() == e.Size && int(s.Uid) == e.UID && int(s.Gid) == e.GID &&
+		info.Mode() == e.Mode && info.ModTime().UnixNano() == e.Changed
+}
+
 // inode identifies a hard-linked file.
 type inode struct{ device, number uint64 }
 
-// describe reads an entry's metadata.
-func describe(root, name string) (e entry, of inode, err error) {
+// describe reads an entry's metadata. The buffer needs xattr.BufferSize bytes.
+func describe(root, name string, buffer []byte) (e entry, of inode, err error) {
 	path := filepath.Join(root, name)
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -133,13 +140,13 @@ func describe(root, name string) (e entry, of inode, err error) {
 		e.Link, err = os.Readlink(path)
 		return e, of, err
 	}
-	e.Attributes, err = attributes(path)
+	e.Attributes, err = attributes(path, buffer)
 	return e, of, err
 }
 
 // attributes returns a file's portable extended attributes in the stream's encoding.
-func attributes(path string) (map[string][]byte, error) {
-	found, err := xattr.OfPath(path, make([]byte, xattr.BufferSize))
+func attributes(path string, buffer []byte) (map[string][]byte, error) {
+	found, err := xattr.OfPath(path, buffer)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -226,3 +226,44 @@ func TestTruncatedStreamIsAnError(t *testing.T) {
 		}
 	}
 }
+
+// A move sends no index to a new host, nor one that is too large for a request.
+func TestEverythingIsSentWithoutAnIndex(t *testing.T) {
+	from, to := places(t)
+	var sent bytes.Buffer
+	err := errors.Join(
+		os.WriteFile(filepath.Join(from, "data", "rows"), []byte("new"), 0o600), os.WriteFile(filepath.Join(to, "data", "rows"), []byte("older"), 0o600),
+		mirror.Run(mirror.WorkSend, from, bytes.NewReader(nil), &sent), mirror.Receive(to, &sent))
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, from, to)
+}
+
+func TestEachChangeOfMetadataArrivesOnItsOwn(t *testing.T) {
+	from, to := places(t)
+	name := filepath.Join(from, "data", "rows")
+	then := time.Now().Add(-time.Hour)
+	owner := os.Getuid()
+	if owner == 0 {
+		owner = 70
+	}
+	for n, change := range []func() error{
+		func() error { return os.WriteFile(name, []byte("rows"), 0o600) },
+		func() error { return nil },
+		func() error { return os.Chtimes(name, then, then) },
+		func() error { return os.Chown(name, owner, -1) },
+		func() error { return os.Chmod(name, 0o750|fs.ModeSetuid) },
+		func() error { return unix.Setxattr(name, "user.note", []byte("kept"), 0) },
+		func() error { return unix.Removexattr(name, "user.note") },
+		func() error { return errors.Join(os.Truncate(name, 0), os.Chtimes(name, then, then)) },
+	} {
+		if err := change(); err != nil && !errors.Is(err, unix.ENOTSUP) {
+			t.Fatalf("change %d: %v", n, err)
+		}
+		if _, err := bring(from, to); err != nil {
+			t.Fatalf("change %d: %v", n, err)
+		}
+		equal(t, from, to)
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/supervisord/supervisord/internal/base/durable"
+	"github.com/supervisord/supervisord/internal/base/xattr"
 )
 
 // Receive applies the output of Send to a directory and returns once the result
@@ -28,7 +29,7 @@ func Receive(root string, from io.Reader) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	r := receiver{root: root, dir: dir, seen: map[string]bool{}}
+	r := receiver{root: root, dir: dir, seen: map[string]bool{}, xattrs: make([]byte, xattr.BufferSize)}
 	defer func() {
 		if r.file != nil {
 			err = errors.Join(err, r.file.Close())
@@ -47,10 +48,8 @@ func Receive(root string, from io.Reader) (err error) {
 			return r.finish()
 		case p.Entry != nil:
 			err = r.begin(*p.Entry)
-		case r.file == nil:
-			err = errors.New("received a block that belongs to no file")
 		default:
-			_, err = r.file.WriteAt(p.Data, p.At)
+			err = r.write(p)
 		}
 		if err != nil {
 			return fmt.Errorf("write %s: %w", r.entry.Name, err)
@@ -61,10 +60,13 @@ func Receive(root string, from io.Reader) (err error) {
 type receiver struct {
 	root string
 	dir  *os.Root
-	// entry is the current entry. file is open if it is a regular file.
-	entry entry
-	file  *os.File
-	seen  map[string]bool
+	// entry is the current entry. If it is a regular file, either file is open, or
+	// unchanged is set because its metadata matches and no block has arrived.
+	entry     entry
+	file      *os.File
+	unchanged bool
+	seen      map[string]bool
+	xattrs    []byte
 	// dirs have their times set last, because changing their contents updates
 	// the times.
 	dirs []entry
@@ -75,7 +77,7 @@ func (r *receiver) begin(e entry) error {
 	if err := r.settle(); err != nil {
 		return err
 	}
-	r.entry = e
+	r.entry, r.unchanged = e, false
 	r.seen[e.Name] = true
 	there, err := r.dir.Lstat(e.Name)
 	exists := err == nil
@@ -101,16 +103,38 @@ func (r *receiver) begin(e entry) error {
 		if !e.Fresh && !exists {
 			return errors.New("it was removed after it was compared")
 		}
-		if r.file, err = r.dir.OpenFile(e.Name, os.O_RDWR|os.O_CREATE, 0o600); err != nil {
-			return err
+		if r.unchanged = keeps && e.describes(there); !r.unchanged {
+			return r.open()
 		}
-		return r.file.Truncate(e.Size)
 	case e.Mode&fs.ModeSymlink != 0:
 		return r.dir.Symlink(e.Link, e.Name)
 	default:
 		return unix.Mknod(filepath.Join(r.root, e.Name), nodeType(e.Mode)|0o600, int(e.Device))
 	}
 	return nil
+}
+
+// open opens the current entry, which is a regular file, and sets its size.
+func (r *receiver) open() (err error) {
+	r.unchanged = false
+	if r.file, err = r.dir.OpenFile(r.entry.Name, os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+		return err
+	}
+	return r.file.Truncate(r.entry.Size)
+}
+
+// write writes a block of the current entry.
+func (r *receiver) write(p piece) error {
+	if r.unchanged {
+		if err := r.open(); err != nil {
+			return err
+		}
+	}
+	if r.file == nil {
+		return errors.New("received a block that belongs to no file")
+	}
+	_, err := r.file.WriteAt(p.Data, p.At)
+	return err
 }
 
 func nodeType(m fs.FileMode) uint32 {
@@ -136,6 +160,9 @@ func (r *receiver) settle() error {
 	if e.Name == "" || e.Same != "" {
 		return nil
 	}
+	if r.unchanged {
+		return r.attribute(e)
+	}
 	// Set the owner first, because chown clears some mode bits.
 	if err := r.dir.Lchown(e.Name, e.UID, e.GID); err != nil || e.Mode&fs.ModeSymlink != 0 {
 		return err
@@ -157,7 +184,7 @@ func (r *receiver) date(e entry) error {
 // attribute synchronizes the extended attributes of an entry.
 func (r *receiver) attribute(e entry) error {
 	path := filepath.Join(r.root, e.Name)
-	there, err := attributes(path)
+	there, err := attributes(path, r.xattrs)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"encoding/gob"
+	"errors"
 	"fmt"
 	"io"
 )
@@ -10,7 +11,8 @@ import (
 const (
 	// WorkSum writes the index of a directory.
 	WorkSum = "sum"
-	// WorkSend reads an index and writes how the directory differs from it.
+	// WorkSend reads an index and writes how the directory differs from it. Without
+	// an index, it writes everything.
 	WorkSend = "send"
 	// WorkReceive reads the output of WorkSend and applies it.
 	WorkReceive = "receive"
@@ -28,7 +30,7 @@ func Run(work, dir string, in io.Reader, out io.Writer) error {
 		return gob.NewEncoder(out).Encode(index)
 	case WorkSend:
 		have := Index{}
-		if err := gob.NewDecoder(in).Decode(&have); err != nil {
+		if err := gob.NewDecoder(in).Decode(&have); err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("read the index: %w", err)
 		}
 		return Send(dir, have, out)

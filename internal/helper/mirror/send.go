@@ -13,13 +13,18 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/supervisord/supervisord/internal/base/xattr"
 )
 
 // Send writes the difference between a directory and another host's copy, for
 // Receive on that host. The directory may be modified concurrently.
 func Send(root string, have Index, to io.Writer) error {
 	buffered := bufio.NewWriterSize(to, 64<<10)
-	s := sender{root: root, have: have, out: gob.NewEncoder(buffered), sent: map[inode]string{}, block: make([]byte, blockSize), zeros: make([]byte, blockSize)}
+	s := sender{
+		root: root, have: have, out: gob.NewEncoder(buffered), sent: map[inode]string{},
+		block: make([]byte, blockSize), zeros: make([]byte, blockSize), xattrs: make([]byte, xattr.BufferSize),
+	}
 	err := filepath.WalkDir(root, s.visit)
 	if err == nil {
 		err = s.out.Encode(piece{End: true})
@@ -38,8 +43,8 @@ type sender struct {
 	have Index
 	out  *gob.Encoder
 	// sent maps each hard-linked file to the name it was sent under.
-	sent         map[inode]string
-	block, zeros []byte
+	sent                 map[inode]string
+	block, zeros, xattrs []byte
 }
 
 func (s *sender) visit(path string, _ fs.DirEntry, err error) error {
@@ -65,7 +70,7 @@ func (s *sender) send(path string) error {
 	if err != nil {
 		return err
 	}
-	e, of, err := describe(s.root, name)
+	e, of, err := describe(s.root, name, s.xattrs)
 	if err != nil || e.Mode&fs.ModeSocket != 0 {
 		// Skip sockets, which their servers recreate.
 		return err
