@@ -45,7 +45,7 @@ type Copier interface {
 	// skip it.
 	Sum(ctx context.Context, task string, spec state.Spec, service string) (have []byte, err error)
 	// Save writes the data that the other host lacks, in the format that Load
-	// reads. Load returns once the data is on disk.
+	// reads, or all data if have is empty. Load returns once the data is on disk.
 	Save(ctx context.Context, task string, spec state.Spec, service string, have []byte, to io.Writer) error
 	Load(ctx context.Context, task string, spec state.Spec, service string, from io.Reader) error
 }
@@ -57,9 +57,9 @@ const (
 	// stopped.
 	copyAttempts   = 10
 	copyRetryDelay = time.Second
-	// While the service is running, its data is copied repeatedly until a pass
-	// takes at most shortCopy or passes stop getting shorter. maxPrecopies limits
-	// the number of passes.
+	// While the service is running, its data is copied repeatedly until sending
+	// the changes takes at most shortCopy, or passes stop getting shorter.
+	// maxPrecopies limits the number of passes.
 	shortCopy    = 2 * time.Second
 	maxPrecopies = 6
 )
@@ -70,15 +70,19 @@ type mover struct{ *hostTools }
 // move copies a service's data from the host that stores it. The service is
 // stopped once only its most recent writes are missing.
 func (m mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
-	spec, _, err := m.reserveData(ctx, w)
+	spec, again, err := m.reserveData(ctx, w)
 	if err != nil {
 		return err
 	}
 	c := m.current(w.task.Service)
 	var have []byte
+	if !again {
+		// The new storage is empty, so it needs no index.
+		have = []byte{}
+	}
 	if _, vacant := state.Vacated(c, w.task.Service); !vacant {
 		var last time.Duration
-		if have, last, err = m.copyAhead(ctx, w, spec); err != nil {
+		if have, last, err = m.copyAhead(ctx, w, spec, have); err != nil {
 			return err
 		}
 		m.announceMove(ctx, w, last)
@@ -104,25 +108,42 @@ func (m mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
 // copyAhead copies the data while the service is running. It returns an index
 // of the copied data and the duration of the last pass, which estimates the
 // time that the final copy will take.
-func (m mover) copyAhead(ctx context.Context, w *work, spec state.Spec) (have []byte, took time.Duration, err error) {
+func (m mover) copyAhead(ctx context.Context, w *work, spec state.Spec, have []byte) (_ []byte, took time.Duration, err error) {
 	w.progress.Enter("copy")
 	if m.Links != nil {
 		m.Links(ctx)
 	}
-	for n := 1; ; n++ {
-		began := time.Now()
-		before := took
+	var passes []pass
+	for {
+		began, sent := time.Now(), w.progress.Dumped.Load()
 		if err := m.repeatCopy(ctx, w, spec, have, true); err != nil {
 			return nil, 0, err
 		}
 		took = time.Since(began)
+		passes = append(passes, pass{took, w.progress.Dumped.Load() - sent})
 		if have, err = m.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
 			return nil, 0, err
 		}
-		if took <= shortCopy || n == maxPrecopies || (n > 1 && took > before*3/4) {
+		if caughtUp(passes) {
 			return have, took, nil
 		}
 	}
+}
+
+// pass is one copy of a running service's data.
+type pass struct {
+	took  time.Duration
+	bytes int64
+}
+
+// caughtUp reports whether another pass would not shorten the downtime. Every pass
+// compares all data, so only the time for sending can shrink. It is estimated at
+// the rate of the first pass.
+func caughtUp(passes []pass) bool {
+	n := len(passes)
+	first, last := passes[0], passes[n-1]
+	sending := first.took.Seconds() * float64(last.bytes) / float64(max(first.bytes, 1))
+	return min(sending, last.took.Seconds()) <= shortCopy.Seconds() || n == maxPrecopies || (n > 1 && last.took > passes[n-2].took*3/4)
 }
 
 // announceMove records an event with the service's expected downtime: the

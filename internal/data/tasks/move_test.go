@@ -258,3 +258,22 @@ func TestBeginTaskReturnsCommittedTask(t *testing.T) {
 		}
 	})
 }
+
+func TestCopiesAheadEndWhenAnotherWouldNotHelp(t *testing.T) {
+	const s, mb = time.Second, 1 << 20
+	for name, tc := range map[string]struct {
+		passes []pass
+		want   bool
+	}{
+		"little data":               {[]pass{{s, 10 * mb}}, true},
+		"much data":                 {[]pass{{100 * s, 5000 * mb}}, false},
+		"only compared":             {[]pass{{100 * s, 5000 * mb}, {30 * s, 2 * mb}}, true},
+		"many changes":              {[]pass{{100 * s, 5000 * mb}, {40 * s, 500 * mb}}, false},
+		"as many changes as before": {[]pass{{100 * s, 5000 * mb}, {40 * s, 500 * mb}, {39 * s, 450 * mb}}, true},
+		"resumed, and busy":         {[]pass{{30 * s, 2 * mb}, {20 * s, 2 * mb}}, false},
+	} {
+		if got := caughtUp(tc.passes); got != tc.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
