@@ -87,29 +87,6 @@ func liveMounts(places []swapPlace) (all []state.Mount) {
 	return all
 }
 
-// swapTool runs an operation on the given places.
-func (sw swapper) swapTool(ctx context.Context, task string, op volumetool.Op, places ...swapPlace) (volumetool.Result, error) {
-	r := volumetool.Request{Op: op}
-	var mounts []state.Mount
-	for _, p := range places {
-		if p.Swap.Inside && op != volumetool.OpSettle {
-			// The staged volume is no longer needed, and may be gone.
-			p.Mounts = p.Mounts[:1]
-		}
-		r.Swaps = append(r.Swaps, p.Swap)
-		mounts = append(mounts, p.Mounts...)
-	}
-	if sw.storage == nil {
-		return volumetool.Result{}, errNoStorage
-	}
-	id, err := sw.storage.StartSwapHelper(ctx, task, mounts)
-	if err != nil {
-		return volumetool.Result{}, serverError{err}
-	}
-	defer sw.removeScratch(ctx, id)
-	return helper{tools: sw.hostTools, id: id}.tool(ctx, r, nil, nil)
-}
-
 // swapIn replaces storage of a service with what fill writes. fill gets empty storage with the
 // same targets. It is called again if the daemon restarts before it has returned.
 func (sw swapper) swapIn(ctx context.Context, w *work, service string, places []state.Mount, fill fillFunc) (detail string, err error) {
@@ -126,7 +103,9 @@ func (sw swapper) swapPlaces(ctx context.Context, w *work, service string, place
 	if err := sw.checkSwap(ctx, service, places); err != nil {
 		return "", err
 	}
-	note, err := sw.stage(ctx, t, places)
+	h := &swapHelper{tools: sw.hostTools, task: t.ID}
+	defer h.close(ctx)
+	note, err := sw.stage(ctx, h, t, places)
 	if err != nil {
 		return "", err
 	}
@@ -138,7 +117,7 @@ func (sw swapper) swapPlaces(ctx context.Context, w *work, service string, place
 		return "", err
 	}
 	w.progress.Enter("sync")
-	settled, err := sw.swapTool(ctx, t.ID, volumetool.OpSettle, note.Places...)
+	settled, err := h.run(ctx, volumetool.OpSettle, note.Places...)
 	if err != nil {
 		return "", err
 	}
@@ -156,7 +135,7 @@ func (sw swapper) swapPlaces(ctx context.Context, w *work, service string, place
 	if err := sw.saveSwapNote(t.ID, note); err != nil {
 		return "", err
 	}
-	return sw.completeSwap(ctx, w, note)
+	return sw.completeSwap(ctx, h, w, note)
 }
 
 // resumeSwap completes a swap whose data was staged before the daemon restarted. Otherwise it
@@ -171,7 +150,9 @@ func (sw swapper) resumeSwap(ctx context.Context, w *work) (detail string, resum
 	case note.Filled && len(note.Places) == 0:
 		return note.Detail, true, nil
 	case note.Filled:
-		detail, err = sw.completeSwap(ctx, w, note)
+		h := &swapHelper{tools: sw.hostTools, task: w.task.ID}
+		defer h.close(ctx)
+		detail, err = sw.completeSwap(ctx, h, w, note)
 		return detail, true, err
 	}
 	err = sw.discardSwap(ctx, w.task.ID, note)
@@ -229,7 +210,7 @@ func (sw swapper) checkUnused(ctx context.Context, places []state.Mount, instanc
 }
 
 // completeSwap stops the services and swaps the storage.
-func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (string, error) {
+func (sw swapper) completeSwap(ctx context.Context, h *swapHelper, w *work, note swapNote) (string, error) {
 	t := w.task
 	places := note.swapping()
 	var remarks []string
@@ -259,7 +240,7 @@ func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (str
 		}
 	}
 	w.progress.Enter("swap")
-	result, err := sw.exchange(ctx, t, places)
+	result, err := sw.exchange(ctx, h, t, places)
 	if err != nil {
 		return "", err
 	}
@@ -276,7 +257,7 @@ func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (str
 		note.Detail += "; the previous data is kept in " + strings.Join(previous, ", ")
 	}
 	detail := note.Detail + noted(append(remarks, result.Notes...))
-	if err := sw.confirmSwap(ctx, t, places); err != nil {
+	if err := sw.confirmSwap(ctx, h, t, places); err != nil {
 		return "", doubtful{fmt.Errorf("the storage was replaced (%s), but its check failed: %w", detail, err)}
 	}
 	return detail, nil
@@ -284,7 +265,7 @@ func (sw swapper) completeSwap(ctx context.Context, w *work, note swapNote) (str
 
 // confirmSwap checks that a container that mounts the places as the service does gets the
 // restored data. A swap within a live directory has already gone through such a mount.
-func (sw swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPlace) error {
+func (sw swapper) confirmSwap(ctx context.Context, h *swapHelper, t state.Task, places []swapPlace) error {
 	if err := sw.checkMounted(restoredService(t), liveMounts(places)); err != nil {
 		return err
 	}
@@ -299,7 +280,7 @@ func (sw swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPl
 	if len(own) == 0 {
 		return nil
 	}
-	_, err := sw.swapTool(ctx, t.ID, volumetool.OpConfirm, own...)
+	_, err := h.run(ctx, volumetool.OpConfirm, own...)
 	return err
 }
 
@@ -307,7 +288,7 @@ func (sw swapper) confirmSwap(ctx context.Context, t state.Task, places []swapPl
 const swapRetryDelay = 5 * time.Second
 
 // exchange repeats the swap until the storage is known to be entirely new or entirely old.
-func (sw swapper) exchange(ctx context.Context, t state.Task, places []swapPlace) (result volumetool.Result, err error) {
+func (sw swapper) exchange(ctx context.Context, h *swapHelper, t state.Task, places []swapPlace) (result volumetool.Result, err error) {
 	for {
 		for _, p := range places {
 			if err == nil && p.Swap.Absent && p.Live.Type == "volume" {
@@ -315,7 +296,7 @@ func (sw swapper) exchange(ctx context.Context, t state.Task, places []swapPlace
 			}
 		}
 		if err == nil {
-			result, err = sw.swapTool(ctx, t.ID, volumetool.OpSwap, places...)
+			result, err = h.run(ctx, volumetool.OpSwap, places...)
 		}
 		if err == nil || errors.Is(err, volumetool.ErrNotSwapped) {
 			return result, err

@@ -34,7 +34,9 @@ func (sw swapper) discardSwap(ctx context.Context, task string, note swapNote) e
 
 func (sw swapper) discardPlace(ctx context.Context, task string, p swapPlace) error {
 	if len(p.Mounts) > 0 {
-		result, err := sw.swapTool(ctx, task, volumetool.OpDiscard, p)
+		h := &swapHelper{tools: sw.hostTools, task: task}
+		result, err := h.run(ctx, volumetool.OpDiscard, p)
+		h.close(ctx)
 		// Docker reports a missing directory only as text. It took the staged data with it.
 		vanished := isServerError(err) && strings.Contains(err.Error(), "does not exist") && (p.Swap.Inside || p.Swap.Create)
 		if (err != nil && !vanished) || (err == nil && result.Swaps[0].Kept) {

@@ -14,7 +14,7 @@ import (
 // stager creates the new storage for one place of a swap.
 type stager struct {
 	swapper swapper
-	task    string
+	helper  *swapHelper
 	service string
 	place   *swapPlace
 	// dir is the place's directory in helper containers.
@@ -108,7 +108,7 @@ func (s stager) probe(ctx context.Context) error {
 	if err := s.save(); err != nil {
 		return err
 	}
-	result, err := s.swapper.swapTool(ctx, s.task, volumetool.OpStage, *s.place)
+	result, err := s.helper.run(ctx, volumetool.OpStage, *s.place)
 	if err != nil {
 		return err
 	}
@@ -125,11 +125,11 @@ func (s stager) inside() {
 
 // stage creates empty storage for the places. Each step is recorded before it is taken, so that
 // discardSwap finds all of it.
-func (sw swapper) stage(ctx context.Context, t state.Task, places []state.Mount) (note swapNote, err error) {
+func (sw swapper) stage(ctx context.Context, h *swapHelper, t state.Task, places []state.Mount) (note swapNote, err error) {
 	note.Places = make([]swapPlace, 0, len(places))
 	for n, m := range places {
 		note.Places = append(note.Places, swapPlace{Live: m, Swap: volumetool.Swap{Tag: t.Began.UTC().Format("20060102-150405")}})
-		s := stager{sw, t.ID, t.Service, &note.Places[n], helperDir(n), func() error { return sw.saveSwapNote(t.ID, note) }}
+		s := stager{sw, h, t.Service, &note.Places[n], helperDir(n), func() error { return sw.saveSwapNote(t.ID, note) }}
 		if m.Type == "volume" {
 			err = s.volume(ctx)
 		} else {
