@@ -107,7 +107,7 @@ func (r *Runner) await(ctx context.Context, h *Host, timeout, lasting time.Durat
 			return fmt.Errorf("after %s: %w", timeout, err)
 		case err != nil && time.Since(start) >= quietWait && err.Error() != shown:
 			shown = err.Error()
-			r.Report(h, "waiting: "+shown)
+			r.report(h, "waiting: "+shown)
 		}
 		if err := ctxtime.Sleep(ctx, pollInterval); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,7 +27,16 @@ type Runner struct {
 	Renew func(context.Context, *Host) (api.HelperRenewal, error)
 
 	// keys holds the hosts' public WireGuard keys.
-	keys map[*Host]string
+	keys      map[*Host]string
+	reporting sync.Mutex
+	// inviting makes the joining hosts take turns on the first host, whose sshd limits its sessions.
+	inviting sync.Mutex
+}
+
+func (r *Runner) report(h *Host, text string) {
+	r.reporting.Lock()
+	defer r.reporting.Unlock()
+	r.Report(h, text)
 }
 
 // Run runs the steps, and stops at the first that fails.
@@ -39,9 +49,9 @@ func (r *Runner) Run(ctx context.Context) error {
 		var running sync.WaitGroup
 		for n, s := range steps {
 			if caution := r.Plan.Caution(s); caution != "" {
-				r.Report(s.Host, caution)
+				r.report(s.Host, caution)
 			}
-			r.Report(s.Host, r.Plan.Describe(s))
+			r.report(s.Host, r.Plan.Describe(s))
 			running.Go(func() { failures[n] = r.run(ctx, s) })
 		}
 		running.Wait()
@@ -55,7 +65,7 @@ func (r *Runner) Run(ctx context.Context) error {
 // nextBatch returns the first steps that can run concurrently, because they disturb no running cluster.
 func nextBatch(steps []Step) []Step {
 	action := steps[0].Action
-	concurrent := action == Prepare || action == Send || action == Install
+	concurrent := slices.Contains([]Action{Prepare, Send, Validate, GrantAccess, OpenFirewall, Install, Join, Confirm}, action)
 	n := 1
 	for concurrent && n < len(steps) && steps[n].Action == action {
 		n++
@@ -175,6 +185,8 @@ func (r *Runner) join(ctx context.Context, h *Host) error {
 	var invitation struct{ Token string }
 	// The first host may have just started.
 	err := r.await(ctx, h, r.Timeout, 0, func(ctx context.Context) (err error) {
+		r.inviting.Lock()
+		defer r.inviting.Unlock()
 		invitation, err = first.query[struct{ Token string }](ctx, "create_token", nil)
 		return err
 	})
@@ -211,10 +223,10 @@ func (r *Runner) confirm(ctx context.Context, h *Host) error {
 func (r *Runner) renewHelpers(ctx context.Context, h *Host) error {
 	renewal, err := r.Renew(ctx, h)
 	if len(renewal.Replaced) > 0 {
-		r.Report(h, "replaced "+strings.Join(renewal.Replaced, ", "))
+		r.report(h, "replaced "+strings.Join(renewal.Replaced, ", "))
 	}
 	if len(renewal.Kept) > 0 {
-		r.Report(h, "in use, and outdated until the next drain or reboot: "+strings.Join(renewal.Kept, ", "))
+		r.report(h, "in use, and outdated until the next drain or reboot: "+strings.Join(renewal.Kept, ", "))
 	}
 	return err
 }

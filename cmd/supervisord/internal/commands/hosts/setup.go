@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -94,26 +95,36 @@ func (f *setupFlags) run(ctx context.Context, urls []string) (err error) {
 	if err != nil {
 		return cli.Usage(err)
 	}
-	var hosts []*setup.Host
-	var failures []*setup.Failure
-	for _, a := range addresses {
+	hosts, errs := make([]*setup.Host, len(addresses)), make([]error, len(addresses))
+	shells := make([]*remote.Shell, len(addresses))
+	// The logins take turns, because each may ask the user something.
+	for n, a := range addresses {
 		fmt.Fprintf(f.Err, "checking %s\n", a)
-		var h *setup.Host
-		shell, failed := remote.OpenShell(ctx, a, f.Environ, func() (string, error) { return f.askPassword(a) })
-		if failed == nil {
-			defer func() { err = errors.Join(err, shell.Close()) }()
-			h, failed = setup.Inspect(ctx, a.String(), shell)
+		shells[n], errs[n] = remote.OpenShell(ctx, a, f.Environ, func() (string, error) { return f.askPassword(a) })
+		if errs[n] == nil {
+			defer func() { err = errors.Join(err, shells[n].Close()) }()
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if errors.Is(failed, context.Canceled) {
+		if errors.Is(errs[n], context.Canceled) {
 			return context.Canceled
 		}
-		if failed != nil {
-			failures = append(failures, &setup.Failure{URL: a.String(), Cause: failed, Next: "fix the cause on the host"})
+	}
+	var inspecting sync.WaitGroup
+	for n, shell := range shells {
+		if shell != nil {
+			inspecting.Go(func() { hosts[n], errs[n] = setup.Inspect(ctx, addresses[n].String(), shell) })
 		}
-		hosts = append(hosts, h)
+	}
+	if inspecting.Wait(); ctx.Err() != nil {
+		return ctx.Err()
+	}
+	var failures []*setup.Failure
+	for n, failed := range errs {
+		if failed != nil {
+			failures = append(failures, &setup.Failure{URL: addresses[n].String(), Cause: failed, Next: "fix the cause on the host"})
+		}
 	}
 	if members := setup.Members(hosts); len(urls) == 0 && len(members) > 0 {
 		// The context may still list hosts that were removed.
