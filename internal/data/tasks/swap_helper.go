@@ -10,8 +10,8 @@ import (
 	"github.com/supervisord/supervisord/internal/state"
 )
 
-// swapHelper runs the operations of one swap. Consecutive operations on the same mounts share a
-// container, so that none has to start while the services are stopped. The caller must close it.
+// swapHelper runs the operations of one swap. Consecutive operations on the same Docker volumes
+// share a container, which shortens the time that the services are stopped. The caller must close it.
 type swapHelper struct {
 	tools *hostTools
 	task  string
@@ -47,8 +47,8 @@ func (h *swapHelper) run(ctx context.Context, op volumetool.Op, places ...swapPl
 		return result, serverError{err}
 	}
 	h.mounts = mounts
-	if live := liveMounts(places); slices.ContainsFunc(mounts, func(m state.Mount) bool { return m.Within(live) }) {
-		// The container would count as a user of the storage.
+	if slices.ContainsFunc(places, func(p swapPlace) bool { return p.Swap.Inside || p.Live.Type != "volume" }) {
+		// Unlike Docker's directory, what this container mounts may be replaced before the next operation.
 		defer h.close(ctx)
 	}
 	return helper{tools: h.tools, id: h.id}.tool(ctx, r, nil, nil)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"testing"
 
 	"github.com/supervisord/supervisord/backup/dump"
@@ -51,17 +50,6 @@ func (h *helperHost) RemoveScratch(_ context.Context, id string) error {
 	delete(h.tasks, id)
 	h.helpers[id] = nil
 	return nil
-}
-
-func (h *helperHost) Users(_ context.Context, storage []state.Mount, _ bool) (writers, readers []string, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for id := range h.tasks {
-		if slices.ContainsFunc(h.helpers[id], func(m state.Mount) bool { return m.Within(storage) }) {
-			writers = append(writers, id)
-		}
-	}
-	return writers, nil, nil
 }
 
 func (h *helperHost) Run(ctx context.Context, id string, c dump.Command) (int, error) {

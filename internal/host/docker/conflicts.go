@@ -57,7 +57,7 @@ func (e *Engine) unmanagedContainers(ctx context.Context) ([]container.Summary, 
 	adopted := e.adoptedHere()
 	return slices.DeleteFunc(list, func(c container.Summary) bool {
 		_, ours := adopted[c.ID]
-		return ours || c.Labels[LabelCluster] == e.cluster || c.Labels[labelOneOff] == e.cluster
+		return ours || c.Labels[LabelCluster] == e.cluster || c.Labels[labelOneOff] == e.cluster || c.Labels[labelSwap] == e.cluster
 	}), nil
 }
 

@@ -256,6 +256,19 @@ func TestDataIsNeverOwnedTwice(t *testing.T) {
 	}
 }
 
+// A backup tool may mount Docker's directory of volumes, as the helper of a restore does.
+func TestTheHelperOfASwapHoldsNoData(t *testing.T) {
+	e := kit.New(t)
+	parent := []state.Mount{{Type: "bind", Source: t.TempDir(), Target: "/volumes"}}
+	data := docker.NewData(e.Engine, func(context.Context) (string, error) { return e.Image, nil })
+	id, err := data.StartSwapHelper(t.Context(), "db.1", parent)
+	must(t, err)
+	l := e.Launch(e.Container("serve", "80"))
+	l.OwnsData, l.Spec.Mounts = true, parent
+	_, err = e.Engine.Launch(t.Context(), l)
+	must(t, err, e.Engine.RemoveScratch(t.Context(), id))
+}
+
 func TestPortConflictNamesContainer(t *testing.T) {
 	e := kit.New(t)
 	project, port := enginetest.Name("project"), strconv.Itoa(enginetest.FreePort(t))

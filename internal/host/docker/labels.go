@@ -27,6 +27,9 @@ const (
 	// no LabelCluster, because it is not an instance and agents must ignore it.
 	LabelScratch = "io.supervisord.scratch"
 	LabelTask    = "io.supervisord.task"
+	// labelSwap is the cluster ID on a helper that replaces storage. It mounts the parent
+	// directory, but writes to no service's data in it.
+	labelSwap = "io.supervisord.swap"
 	// LabelPort is the container port published for the load balancer, if any.
 	LabelPort = "io.supervisord.port"
 	// labelBalanced is "true" if the container was created without its service's DNS names.

@@ -42,6 +42,7 @@ func (d Data) StartSwapHelper(ctx context.Context, task string, places []state.M
 	c, err := d.helper(ctx, task, "", places)
 	if err == nil {
 		c.HostUsers = true
+		c.Config.Labels[labelSwap] = d.engine.cluster
 		id, err = d.start(ctx, c)
 	}
 	if err != nil {

@@ -13,6 +13,7 @@
 //	rm PATH         remove a file
 //	copy FROM TO    copy a file
 //	mirror          wait; with an operation and a directory, act like supervisord mirror
+//	volume-tool     wait
 //	signal          print the first signal received, then exit
 package main
 
@@ -65,7 +66,7 @@ func run(what string, args []string) error {
 	case "file":
 		_, err := os.Stat(args[0])
 		return err
-	case "mirror":
+	case "mirror", "volume-tool":
 		if args[0] == "" {
 			time.Sleep(time.Hour)
 		}
