@@ -72,6 +72,10 @@ func (o TaskOrder) IsForSet() bool {
 	return (o.Kind == state.TaskBackup && o.Service == "") || (!o.Kind.Relocates() && state.IsSet(o.Backup))
 }
 
+// MaxIndexSize limits DataOrder.Have, which both daemons hold in memory. An index reaches it at
+// about a million files or 2.5 TB.
+const MaxIndexSize = 64 << 20
+
 // DataOrder requests a service's data for a task that moves it to the
 // requesting host.
 type DataOrder struct {
@@ -80,7 +84,7 @@ type DataOrder struct {
 	// Revision is the hash of the definition that locates the data.
 	Revision string `json:"revision"`
 	// Have summarizes the data that the host already has, as computed by its
-	// engine.
+	// engine. If it is empty, all data is sent.
 	Have []byte `json:"have,omitempty"`
 	// Ahead marks a preliminary copy while the service may still be running.
 	// The data is requested again after the service has stopped.

@@ -279,3 +279,18 @@ func TestASessionWithAnInstanceOfAnotherHost(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAMoveCanSendItsLargestIndex(t *testing.T) {
+	server := peer.NewServer(slog.New(slog.DiscardHandler))
+	peer.Data.Serve(server, func(_ context.Context, o exchange.DataOrder, to, _ io.Writer) error {
+		_, err := fmt.Fprint(to, len(o.Have))
+		return err
+	})
+	s := httptest.NewServer(server.Handler(fromMe))
+	defer s.Close()
+	var got strings.Builder
+	err := peer.NewClient(s.Client()).Data(t.Context(), s.Listener.Addr().String(), exchange.DataOrder{Have: make([]byte, exchange.MaxIndexSize)}, &got)
+	if err != nil || got.String() != fmt.Sprint(exchange.MaxIndexSize) {
+		t.Errorf("%q bytes arrived: %v", got.String(), err)
+	}
+}

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -22,9 +23,13 @@ type streamHandler[In any] func(ctx context.Context, in In, stdout, stderr io.Wr
 
 // Serve is like [Call.Serve].
 func (k Stream[In]) Serve(s *Server, f streamHandler[In]) {
+	limit := int64(maxBody)
+	if k == Stream[In](Data) {
+		limit += int64(base64.StdEncoding.EncodedLen(exchange.MaxIndexSize))
+	}
 	s.add(string(k), f, func(w http.ResponseWriter, r *http.Request) {
 		var in In
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&in); err != nil {
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, limit)).Decode(&in); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}

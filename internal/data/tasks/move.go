@@ -77,7 +77,7 @@ func (m mover) move(ctx context.Context, w *work, cmd *state.FinishTask) error {
 	c := m.current(w.task.Service)
 	var have []byte
 	if !again {
-		// The new storage is empty, so it needs no index.
+		// The new storage is empty, so it needs no index. An older host rejects that, and repeatCopy then sends one.
 		have = []byte{}
 	}
 	if _, vacant := state.Vacated(c, w.task.Service); !vacant {
@@ -124,7 +124,7 @@ func (m mover) copyAhead(ctx context.Context, w *work, spec state.Spec, have []b
 		if have, err = m.Data.Sum(ctx, w.task.ID, spec, w.task.Service); err != nil {
 			return nil, 0, err
 		}
-		if caughtUp(passes) {
+		if caughtUp(passes) || len(have) > exchange.MaxIndexSize {
 			return have, took, nil
 		}
 	}
@@ -347,17 +347,13 @@ func (r counted) Read(p []byte) (int, error) {
 // errUnwanted signals to a sender that the reader has stopped reading.
 var errUnwanted = errors.New("the data could not be written")
 
-// maxIndexSize is the largest index, in bytes, that a request can carry. The index
-// exceeds it at about 500,000 files, which are then sent in full.
-const maxIndexSize = 10 << 20
-
 // copyData loads the data that the other host has and this host lacks. cut
 // reports that the transfer was incomplete, as opposed to a local write
 // failure.
 func (m mover) copyData(ctx context.Context, w *work, spec state.Spec, have []byte, ahead bool) (cut bool, err error) {
 	t := w.task
 	c, _ := m.Cluster.Current()
-	if len(have) > maxIndexSize {
+	if len(have) > exchange.MaxIndexSize {
 		have = nil
 	}
 	h, ok := c.Hosts.Get(t.Source)
