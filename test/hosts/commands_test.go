@@ -71,7 +71,7 @@ func (r timedRig) script(text string) func() {
 	return func() { r.shell("floor=" + r.repository + ":floor\n" + each + text) }
 }
 
-// timeSetup can run only once. Its floor starts the binary on each host, after apt has installed what setup would.
+// timeSetup can run only once. Its floor starts the binary on each host, after apt has installed Docker and nginx.
 func (r timedRig) timeSetup() {
 	r.script(`each 'ssh $h "apt-get update && apt-get install -y docker.io apparmor ca-certificates nginx curl"'`)()
 	fmt.Println(timing.Row{
