@@ -24,6 +24,7 @@ func releasedLists() map[int]string {
 	return map[int]string{
 		17: "89ea83747694d4ac", 18: "0b24b09754e62a03", 19: "31cb2ee7d854ccb8",
 		20: "bfcb32990261f693", 21: "f7c6e35e8c899aff", 22: "6f8cb19bc24a1bb1", 23: "0b94e946bb963058", 24: "8f8d59b7794aea0b",
+		25: "9bb7e83842322875",
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // versionNumber is the newest version in docs/reference/compatibility.md. The Makefile reads it here.
-const versionNumber = "1.0.0-rc.1.3"
+const versionNumber = "1.0.0-rc.2"
 
 // VersionInfo describes the version and build of this binary.
 type VersionInfo struct {
