@@ -169,7 +169,46 @@ func removeHost(r *http.Request, v view, name string) (state.Command, error) {
 	if err := readBody(r, &body); err != nil {
 		return nil, err
 	}
-	return state.RemoveHost{Name: name, Force: body.Force, AbandonData: body.AbandonData}, v.checkQuorumWithout(name)
+	err := v.checkQuorumWithout(name)
+	if err == nil && !body.AbandonData {
+		err = v.unfiltered().checkBackupsWithout(name)
+	}
+	return state.RemoveHost{Name: name, Force: body.Force, AbandonData: body.AbandonData}, err
+}
+
+// checkBackupsWithout returns an error if a live host has the only backups of a service whose data is elsewhere.
+func (v view) checkBackupsWithout(name string) error {
+	if h, known := v.Hosts.Get(name); !known || h.IsLost() {
+		return nil
+	}
+	var stranded []string
+	for _, service := range v.BackedUp() {
+		// The state itself keeps a host that has a service's data.
+		if home, _ := v.Homes.Get(service); home.Host == name || v.InPreview(service) {
+			continue
+		}
+		var here, elsewhere bool
+		for b := range v.BackupsOf(service) {
+			if b.Damaged != "" {
+				continue
+			}
+			here = here || b.ReadableOn(name)
+			for other := range v.Hosts.Values() {
+				elsewhere = elsewhere || (other.Name != name && !other.IsLost() && b.ReadableOn(other.Name))
+			}
+		}
+		if here && !elsewhere {
+			stranded = append(stranded, service)
+		}
+	}
+	if len(stranded) == 0 {
+		return nil
+	}
+	return &api.Error{
+		Status:  http.StatusConflict,
+		Message: fmt.Sprintf("host %s has the only backups of %s", name, strings.Join(stranded, ", ")),
+		Hint:    "run supervisord backup now for each, and copy the older backups that you need; or give them up with hosts remove --abandon-data",
+	}
 }
 
 // checkQuorumWithout returns an error if a host's vote is needed because other voters are lost.

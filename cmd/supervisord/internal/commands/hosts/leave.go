@@ -66,7 +66,8 @@ func Remove(e cli.Env) *cobra.Command {
 		Long: `remove permanently removes a host that is drained, or that is lost and will not
 return. Its certificate is no longer accepted. A host that holds data is removed
 only with --abandon-data; the affected services then restart on another host
-with no data. The data of previews is always dropped.
+with no data. So is a live host that has a service's only backups. The data of
+previews is always dropped.
 
 Removing a machine of the host pool also deletes it at the provider. If that
 keeps failing, delete the machine yourself, and remove it again with --force.`,
