@@ -26,7 +26,12 @@ func (s *Daemon) Run(ctx context.Context) error {
 	edits := make(chan specsync.Edit)
 	s.addServingLoops(edits)
 	s.addEngineLoops()
-	return s.runUntilLeft(ctx, edits)
+	err := s.runUntilLeft(ctx, edits)
+	if errors.Is(err, membership.ErrLeft) {
+		// nginx keeps running, but reaches no instance, so a load balancer must stop using it.
+		err = errors.Join(err, s.balance.Withdraw())
+	}
+	return err
 }
 
 // addServingLoops provides the loops that serve clients, other hosts and systemd, and that watch this host.

@@ -16,6 +16,14 @@ func Admit(mark string) error {
 	return nil
 }
 
+// Withdraw removes the directory that Admit has created.
+func Withdraw(mark string) error {
+	if err := os.RemoveAll(mark); err != nil {
+		return fmt.Errorf("making nginx fail /health: %w", err)
+	}
+	return nil
+}
+
 // introduceBootMark creates the mark if the live generation passes /health without it. Otherwise the first
 // configuration with a mark would fail a host that has not booted.
 func (r *round) introduceBootMark() {

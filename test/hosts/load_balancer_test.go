@@ -72,6 +72,7 @@ func TestExternalLoadBalancer(t *testing.T) {
 	s.killStableAddress(last)
 	s.bootAfterDeploy(last)
 	s.partition()
+	s.retire(last)
 }
 
 func startCheckedSite(t *testing.T) *checkedSite {
@@ -199,6 +200,17 @@ func (s *checkedSite) bootAfterDeploy(h *hosts.Host) {
 		s.awaitInstances()
 		return time.Time{}
 	})
+}
+
+// retire removes a host whose nginx keeps running.
+func (s *checkedSite) retire(h *hosts.Host) {
+	s.awaitInstances()
+	s.exec(h, "supervisord", "leave")
+	s.Logf("/health failed %s after the host had left", s.awaitCheck(http.StatusServiceUnavailable, h))
+	s.eventually("its daemon has exited", 2*time.Minute, func() string {
+		return strings.TrimSpace(s.exec(h, "sh", "-c", "systemctl is-failed --quiet supervisord || echo it has not"))
+	})
+	s.expectCheck("after the daemon's exit", http.StatusServiceUnavailable, h)
 }
 
 // partition isolates the last host, and then the other two from each other. Clients still reach all hosts.

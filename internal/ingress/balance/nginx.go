@@ -88,6 +88,14 @@ func (b *Nginx) Admit() error {
 	return nginx.Admit(b.BootMark)
 }
 
+// Withdraw undoes Admit, so that /health fails.
+func (b *Nginx) Withdraw() error {
+	if b.BootMark == "" {
+		return nil
+	}
+	return nginx.Withdraw(b.BootMark)
+}
+
 // OutdatedWorkers counts the old workers that may still send a request to the container
 // with the given process, although it has left the configuration. A worker does so when a
 // slow upload completes. With the Lua module, old workers use the current instances.
