@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -22,6 +23,7 @@ import (
 // A revision pins NAME:TAG as NAME:TAG-ID, and hosts fetch the image under that name. The next deploy may resolve
 // NAME:TAG on any host, so the tag must follow. All projects share a host's tags, however, and previews and rehearsals
 // fetch images too. A tag therefore moves only once the image is in the active revision of a project that owns the tag.
+// The tag of a build also follows a rollback, which fetches nothing. It would otherwise name the build that has failed.
 
 const (
 	// maxPending limits the list of fetched images, because those of previews never leave it.
@@ -80,10 +82,19 @@ func (m *TagMover) NewStep(cluster follow.Lagging) follow.Step {
 	m.mu.Unlock()
 	var settled uint64
 	var retryAt time.Time
+	var builds map[string]bool
 	return func(ctx context.Context, c state.Cluster) follow.Next {
 		if c.Generation() != settled || !time.Now().Before(retryAt) {
 			settled = c.Generation()
-			m.settle(ctx)
+			before := builds
+			builds = activeBuilds(c)
+			var activated []string
+			for image := range builds {
+				if before != nil && !before[image] {
+					activated = append(activated, image+"=")
+				}
+			}
+			m.settle(ctx, activated...)
 			retryAt = follow.Tick(tagRetryDelay).At
 		}
 		return follow.Next{At: retryAt}
@@ -156,6 +167,17 @@ func (m *TagMover) awaitsDeploy(ctx context.Context, c state.Cluster, tag, idAtF
 		}
 	}
 	return true, nil
+}
+
+// activeBuilds returns the set of the builds in the main project's active revision.
+func activeBuilds(c state.Cluster) map[string]bool {
+	builds := map[string]bool{}
+	for _, s := range c.Services() {
+		if k := s.Container; s.Project == "" && s.HasBuild && pinSuffix.MatchString(cmp.Or(k.Named, k.Image)) {
+			builds[k.Image] = true
+		}
+	}
+	return builds
 }
 
 // deployedByOwners returns the set of the active images whose project owns their tag. The main project owns every

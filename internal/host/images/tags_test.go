@@ -115,3 +115,37 @@ func TestTagStaysOnAnImageThatWasBuiltAfterTheFetch(t *testing.T) {
 		}
 	}
 }
+
+// A side project that is deployed without --build gets the image that the tag names.
+func TestTagOfABuildFollowsARollback(t *testing.T) {
+	const good, broken = "shop:main-aaaaaaaaaaaa", "shop:main-bbbbbbbbbbbb"
+	for name, tc := range map[string]struct{ named, tagged, want string }{
+		"a build":                {"", broken, good},
+		"built by hand since":    {"", "built", "built"},
+		"pulled from a registry": {"shop:main", broken, broken},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := replicatest.New(t)
+			deploy := func(image string, base uint64) {
+				spec := specWith("", tc.named, image)
+				web := spec.Services["web"]
+				web.HasBuild = true
+				spec.Services["web"] = web
+				cluster.Must(t, state.SetSpec{Spec: spec, Base: base, By: "alice"})
+			}
+			deploy(good, 0)
+			deploy(broken, 1)
+			engine := &fakeEngine{moves: make(chan string, 100), tagged: tc.tagged}
+			m := &TagMover{File: filepath.Join(t.TempDir(), "fetched"), Engine: engine, Log: slog.New(slog.DiscardHandler)}
+			go follow.WatchCurrent(t.Context(), cluster, m.NewStep(cluster))
+			time.Sleep(time.Minute)
+			deploy(good, 2)
+			time.Sleep(time.Minute)
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			if engine.tagged != tc.want {
+				t.Errorf("%s: the tag names %q, want %q", name, engine.tagged, tc.want)
+			}
+		})
+	}
+}
