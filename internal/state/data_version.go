@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/supervisord/supervisord/internal/state/stateformat"
 )
 
 // The state records which migrations the data of each service has. A backup copies that record, and a
@@ -104,16 +106,29 @@ func (c Cluster) historyOf(service string) DataHistory {
 
 // neededBy returns the migrations that a revision expects in the data of a service.
 func (c Cluster) neededBy(spec Spec, service string) (needed DataVersion) {
-	deployed := spec.Revision
-	for r, _ := c.Releases.Get(ReleaseKey(deployed)); r.Back != 0; r, _ = c.Releases.Get(ReleaseKey(deployed)) {
-		deployed = r.Back
-	}
 	for job, hash := range spec.migrations() {
 		if spec.Prepares(job, service) {
-			needed = needed.with(job, AppliedMigration{Hash: hash, Revision: deployed})
+			needed = needed.with(job, AppliedMigration{Hash: hash, Revision: c.deployedBy(spec.Revision, job, hash)})
 		}
 	}
 	return needed
+}
+
+// deployedBy returns the revision that deployed the definition that a job has in a given revision. Neither a
+// rollback nor a release that leaves the job unchanged makes its migration later than those that have run since.
+func (c Cluster) deployedBy(revision uint64, job, hash string) uint64 {
+	for {
+		r, _ := c.Releases.Get(ReleaseKey(revision))
+		previous, retained := c.Releases.Get(ReleaseKey(revision - 1))
+		switch {
+		case r.Back != 0:
+			revision = r.Back
+		case retained && previous.Spec.migrations()[job] == hash && c.Supports(stateformat.UnchangedJobs):
+			revision--
+		default:
+			return revision
+		}
+	}
 }
 
 // JobsLackedBy returns the sorted jobs of a revision that are not known to have run on a version of a service's data.

@@ -110,6 +110,23 @@ func TestBackupKnowsTheMigrationThatARollbackLeftInPlace(t *testing.T) {
 	w.wantMissing("")
 }
 
+func TestAReleaseThatLeavesTheJobUnchangedNeedsNoLaterMigration(t *testing.T) {
+	for format, want := range map[int]string{stateformat.UnchangedJobs: "", stateformat.Sets: "migrate or 4"} {
+		w := migrated(t, shopAt("v1")...)
+		a, _ := w.Hosts.Get("a")
+		a.Format = format
+		w.Hosts = w.Hosts.Put("a", a)
+		w.deployShop("v2")
+		w.rollBack(0, false)
+		w.finishRelease()
+		id := w.backUpNow()
+		w.release(append(shopAt("v1"), state.Service{Name: "cache", Hash: "1", Replicas: 1})...)
+		w.finishRelease()
+		w.restoreNow(id)
+		w.wantMissing(want)
+	}
+}
+
 func TestBackupFromBeforeTheUpgradeHasUnknownMigrations(t *testing.T) {
 	w := migrated(t, shopAt("v1")...)
 	w.DataHistories = state.Table[state.DataHistory]{}

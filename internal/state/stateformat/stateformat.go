@@ -68,6 +68,8 @@ const (
 	ExactDeploys = 24
 	// Sets adds the restore of all stores of a project at once. Its hosts send backups to each other.
 	Sets = 25
+	// UnchangedJobs dates a migration by the revision that last changed its job, instead of by the active revision.
+	UnchangedJobs = 26
 )
 
 // Floor is the oldest format with which this version can share a cluster, and FloorVersion is the
