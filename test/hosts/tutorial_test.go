@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,18 @@ func TestTutorial(t *testing.T) {
 	if compared < len(l.Hosts) {
 		t.Errorf("compared %d outputs, want one for each host", compared)
 	}
+	// A side project that is deployed without --build would get this image.
+	l.eventually("the tag has followed the rollback", time.Minute, func() string {
+		const instances = `docker ps -q -f label=io.supervisord.service=web | xargs -r docker inspect -f '{{.Image}}' || true`
+		var ids []string
+		for _, h := range l.Hosts {
+			ids = append(ids, strings.Fields(l.exec(h, "sh", "-ec", "docker images -q --no-trunc $0; "+instances, l.repository+":1"))...)
+		}
+		if len(ids) <= len(l.Hosts) || len(slices.Compact(slices.Clone(ids))) != 1 {
+			return fmt.Sprint("the tags and the instances have the images ", ids)
+		}
+		return ""
+	})
 }
 
 // webSettled returns "" if the cluster has a leader and web has exactly its desired

@@ -82,23 +82,35 @@ func (m *TagMover) NewStep(cluster follow.Lagging) follow.Step {
 	m.mu.Unlock()
 	var settled uint64
 	var retryAt time.Time
-	var builds map[string]bool
+	var builds map[string]string
 	return func(ctx context.Context, c state.Cluster) follow.Next {
 		if c.Generation() != settled || !time.Now().Before(retryAt) {
 			settled = c.Generation()
 			before := builds
 			builds = activeBuilds(c)
-			var activated []string
-			for image := range builds {
-				if before != nil && !before[image] {
-					activated = append(activated, image+"=")
-				}
-			}
-			m.settle(ctx, activated...)
+			m.settle(ctx, m.successors(ctx, before, builds)...)
 			retryAt = follow.Tick(tagRetryDelay).At
 		}
 		return follow.Next{At: retryAt}
 	}
+}
+
+// successors returns entries of pending for the builds whose tag names the build that they have replaced.
+func (m *TagMover) successors(ctx context.Context, before, now map[string]string) (entries []string) {
+	for service, image := range now {
+		replaced := before[service]
+		if replaced == "" || replaced == image {
+			continue
+		}
+		tagged, err := m.Engine.ImageID(ctx, pinSuffix.ReplaceAllString(image, ""))
+		id, failed := m.Engine.ImageID(ctx, replaced)
+		if err := errors.Join(err, failed); err != nil {
+			m.Log.WarnContext(ctx, "the tag of a build may not move", "image", image, "err", err)
+		} else if id != "" && id == tagged {
+			entries = append(entries, image+"="+id)
+		}
+	}
+	return entries
 }
 
 // settle adds fetched images to the list, and moves the tags that are due. A failure must not keep
@@ -169,12 +181,12 @@ func (m *TagMover) awaitsDeploy(ctx context.Context, c state.Cluster, tag, idAtF
 	return true, nil
 }
 
-// activeBuilds returns the set of the builds in the main project's active revision.
-func activeBuilds(c state.Cluster) map[string]bool {
-	builds := map[string]bool{}
-	for _, s := range c.Services() {
-		if k := s.Container; s.Project == "" && s.HasBuild && pinSuffix.MatchString(cmp.Or(k.Named, k.Image)) {
-			builds[k.Image] = true
+// activeBuilds maps the services of the main project to their images, if those were deployed under a unique tag.
+func activeBuilds(c state.Cluster) map[string]string {
+	builds := map[string]string{}
+	for name, s := range c.Services() {
+		if k := s.Container; s.Project == "" && pinSuffix.MatchString(cmp.Or(k.Named, k.Image)) {
+			builds[name] = k.Image
 		}
 	}
 	return builds

@@ -121,17 +121,14 @@ func TestTagOfABuildFollowsARollback(t *testing.T) {
 	const good, broken = "shop:main-aaaaaaaaaaaa", "shop:main-bbbbbbbbbbbb"
 	for name, tc := range map[string]struct{ named, tagged, want string }{
 		"a build":                {"", broken, good},
+		"no such tag":            {"", "", ""},
 		"built by hand since":    {"", "built", "built"},
 		"pulled from a registry": {"shop:main", broken, broken},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := replicatest.New(t)
 			deploy := func(image string, base uint64) {
-				spec := specWith("", tc.named, image)
-				web := spec.Services["web"]
-				web.HasBuild = true
-				spec.Services["web"] = web
-				cluster.Must(t, state.SetSpec{Spec: spec, Base: base, By: "alice"})
+				cluster.Must(t, state.SetSpec{Spec: specWith("", tc.named, image), Base: base, By: "alice"})
 			}
 			deploy(good, 0)
 			deploy(broken, 1)
