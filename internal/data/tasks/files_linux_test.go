@@ -80,7 +80,7 @@ func (h *dirHost) Prepare(ctx context.Context, _ string, spec state.Spec, servic
 
 func (*dirHost) Clear(context.Context, state.Spec, string) ([]string, error) { return nil, nil }
 
-func (h *dirHost) StartSwapHelper(ctx context.Context, task string, mounts []state.Mount) (string, error) {
+func (h *dirHost) StartSwapHelper(ctx context.Context, task string, mounts []state.Mount, _ bool) (string, error) {
 	return h.StartHelper(ctx, task, "", mounts)
 }
 

@@ -42,7 +42,8 @@ type volumes interface {
 	// RemoveTemporary removes the temporary volumes of a task, or of all tasks if task is "".
 	RemoveTemporary(ctx context.Context, task string) error
 	// StartSwapHelper is like StartHelper without an image, for a helper that may rename volumes.
-	StartSwapHelper(ctx context.Context, task string, mounts []state.Mount) (id string, err error)
+	// A shared helper keeps no service from starting.
+	StartSwapHelper(ctx context.Context, task string, mounts []state.Mount, shared bool) (id string, err error)
 }
 
 // storageOf returns the storage operations of Options.Data, or nil if it has none.

@@ -34,7 +34,7 @@ func (s *scene) Settled() bool                                        { return !
 func (s *scene) Scratches(context.Context) (map[string]string, error) { return nil, s.listError }
 func (s *scene) RemoveTemporary(context.Context, string) error        { return nil }
 
-func (s *scene) StartSwapHelper(context.Context, string, []state.Mount) (string, error) {
+func (s *scene) StartSwapHelper(context.Context, string, []state.Mount, bool) (string, error) {
 	return "", s.helperError
 }
 

@@ -43,12 +43,13 @@ func (h *swapHelper) run(ctx context.Context, op volumetool.Op, places ...swapPl
 		}
 	}
 	h.release(ctx)
-	if h.id, err = h.tools.storage.StartSwapHelper(ctx, h.task, mounts); err != nil {
+	// Unlike Docker's directory of volumes, any other mount may be replaced before the next operation.
+	shared := !slices.ContainsFunc(places, func(p swapPlace) bool { return p.Swap.Inside || p.Live.Type != "volume" })
+	if h.id, err = h.tools.storage.StartSwapHelper(ctx, h.task, mounts, shared); err != nil {
 		return result, serverError{err}
 	}
 	h.mounts = mounts
-	if slices.ContainsFunc(places, func(p swapPlace) bool { return p.Swap.Inside || p.Live.Type != "volume" }) {
-		// Unlike Docker's directory, what this container mounts may be replaced before the next operation.
+	if !shared {
 		defer h.close(ctx)
 	}
 	return helper{tools: h.tools, id: h.id}.tool(ctx, r, nil, nil)

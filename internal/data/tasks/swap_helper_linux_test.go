@@ -29,8 +29,8 @@ func (h *helperHost) VolumePath(ctx context.Context, name string) (string, bool,
 	return h.dirHost.VolumePath(ctx, name)
 }
 
-func (h *helperHost) StartSwapHelper(ctx context.Context, task string, mounts []state.Mount) (string, error) {
-	id, err := h.dirHost.StartSwapHelper(ctx, task, mounts)
+func (h *helperHost) StartSwapHelper(ctx context.Context, task string, mounts []state.Mount, shared bool) (string, error) {
+	id, err := h.dirHost.StartSwapHelper(ctx, task, mounts, shared)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.tasks[id] = task

@@ -261,7 +261,7 @@ func TestTheHelperOfASwapHoldsNoData(t *testing.T) {
 	e := kit.New(t)
 	parent := []state.Mount{{Type: "bind", Source: t.TempDir(), Target: "/volumes"}}
 	data := docker.NewData(e.Engine, func(context.Context) (string, error) { return e.Image, nil })
-	id, err := data.StartSwapHelper(t.Context(), "db.1", parent)
+	id, err := data.StartSwapHelper(t.Context(), "db.1", parent, true)
 	must(t, err)
 	l := e.Launch(e.Container("serve", "80"))
 	l.OwnsData, l.Spec.Mounts = true, parent

@@ -27,8 +27,8 @@ const (
 	// no LabelCluster, because it is not an instance and agents must ignore it.
 	LabelScratch = "io.supervisord.scratch"
 	LabelTask    = "io.supervisord.task"
-	// labelSwap is the cluster ID on a helper that replaces storage. It mounts the parent
-	// directory, but writes to no service's data in it.
+	// labelSwap is the cluster ID on a helper that renames volumes. It mounts Docker's
+	// directory of volumes, but writes to no service's data in it.
 	labelSwap = "io.supervisord.swap"
 	// LabelPort is the container port published for the load balancer, if any.
 	LabelPort = "io.supervisord.port"

@@ -38,11 +38,14 @@ func (d Data) StartHelper(ctx context.Context, task, image string, places []stat
 
 // StartSwapHelper is like StartHelper without an image, for a helper that renames volumes and
 // directories. Their parent directories belong to the host's root, even with userns-remap.
-func (d Data) StartSwapHelper(ctx context.Context, task string, places []state.Mount) (id string, err error) {
+// A shared helper serves several operations, and keeps no service from starting meanwhile.
+func (d Data) StartSwapHelper(ctx context.Context, task string, places []state.Mount, shared bool) (id string, err error) {
 	c, err := d.helper(ctx, task, "", places)
 	if err == nil {
 		c.HostUsers = true
-		c.Config.Labels[labelSwap] = d.engine.cluster
+		if shared {
+			c.Config.Labels[labelSwap] = d.engine.cluster
+		}
 		id, err = d.start(ctx, c)
 	}
 	if err != nil {
