@@ -28,8 +28,9 @@ func Leave(e cli.Env) *cobra.Command {
 		Long: `leave drains this host, waits until its instances have moved, and removes it
 from the cluster. The daemon then stops permanently. A host that holds data
 cannot leave: first move the data with "data move", or run "hosts remove
---abandon-data" on another host. The data of previews is dropped. If you
-interrupt leave, the host stays drained until you run "hosts resume".
+--abandon-data" on another host. The data of previews is dropped. If the host has
+a service's only backups, run "backup now" first. If leave fails or you interrupt
+it, the host stays drained until you run "hosts resume".
 
 The remaining permanent hosts continue to manage a host pool's machines. The last
 permanent host cannot leave.`,
@@ -66,8 +67,9 @@ func Remove(e cli.Env) *cobra.Command {
 		Long: `remove permanently removes a host that is drained, or that is lost and will not
 return. Its certificate is no longer accepted. A host that holds data is removed
 only with --abandon-data; the affected services then restart on another host
-with no data. So is a live host that has a service's only backups. The data of
-previews is always dropped.
+with no data. The data of previews is always dropped. If a live host has the
+only backups of a service, first take another with "backup now", or give them up
+with the same flag.
 
 Removing a machine of the host pool also deletes it at the provider. If that
 keeps failing, delete the machine yourself, and remove it again with --force.`,
