@@ -53,12 +53,13 @@ func TestTutorial(t *testing.T) {
 	// A side project that is deployed without --build would get this image.
 	l.eventually("the tag has followed the rollback", time.Minute, func() string {
 		const instances = `docker ps -q -f label=io.supervisord.service=web | xargs -r docker inspect -f '{{.Image}}' || true`
-		var ids []string
+		var tagged, running []string
 		for _, h := range l.Hosts {
-			ids = append(ids, strings.Fields(l.exec(h, "sh", "-ec", "docker images -q --no-trunc $0; "+instances, l.repository+":1"))...)
+			tagged = append(tagged, strings.Fields(l.exec(h, "docker", "images", "-q", "--no-trunc", l.repository+":1"))...)
+			running = append(running, strings.Fields(l.exec(h, "sh", "-ec", instances))...)
 		}
-		if len(ids) <= len(l.Hosts) || len(slices.Compact(slices.Clone(ids))) != 1 {
-			return fmt.Sprint("the tags and the instances have the images ", ids)
+		if len(tagged) == 0 || len(running) == 0 || len(slices.Compact(slices.Concat(tagged, running))) != 1 {
+			return fmt.Sprintf("the tags name %s, and the instances run %s", tagged, running)
 		}
 		return ""
 	})
