@@ -233,11 +233,12 @@ func (c Cluster) FindBackup(id string) (BackupRecord, bool) {
 }
 
 // KnownToRestore returns a service's newest backup that has passed a restore
-// test.
+// test, and has not left the cluster with its host.
 func (c Cluster) KnownToRestore(service string) (BackupRecord, bool) {
 	var newest BackupRecord
 	for r := range c.BackupsOf(service) {
-		if r.Restorable() {
+		_, hasHost := c.Hosts.Get(r.Host)
+		if r.Restorable() && (hasHost || slices.ContainsFunc(r.Copies, isBucket)) {
 			newest = r
 		}
 	}

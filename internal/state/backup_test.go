@@ -136,3 +136,24 @@ func TestTheStateOfBackupsIsBounded(t *testing.T) {
 		t.Errorf("the one that is known to restore was forgotten: %v", good)
 	}
 }
+
+func TestABackupThatLeftWithItsHostIsNotKnownToRestore(t *testing.T) {
+	for target, remains := range map[string]bool{"/b": false, "s3://b": true} {
+		l := withBackup(t)
+		r := l.backUp(t, nil)
+		r.Copies = []string{target}
+		l.Backups = l.Backups.Put(state.BackupKey("web", r.ID), r)
+		if err := errors.Join(l.apply(state.BeginTask{Kind: state.TaskRestoreTest, Service: "web", Host: "a", Backup: r.ID})...); err != nil {
+			t.Fatal(err)
+		}
+		task, _ := l.Tasks.Get("web")
+		removal := state.RemoveHost{Name: "a", Force: true, AbandonData: true}
+		second := state.RegisterHost{Name: "z", Address: "127.0.0.9", CPUs: 2, Memory: 4 << 30, Format: state.Format}
+		if err := errors.Join(l.apply(state.FinishTask{ID: task.ID, Service: "web", Seconds: 3}, second, removal)...); err != nil {
+			t.Fatal(err)
+		}
+		if _, known := l.KnownToRestore("web"); known != remains {
+			t.Errorf("the backup in %s is known to restore: %t, want %t", target, known, remains)
+		}
+	}
+}

@@ -17,7 +17,7 @@ func TestUnrestorableBackupIsAProblemEvenIfVerified(t *testing.T) {
 	} {
 		v := problems.View{Cluster: state.New()}
 		v.Cluster.Spec = spec
-		r := state.BackupRecord{ID: "db-1", Service: "db", Verified: time.Unix(1, 0), Unrestorable: "grant it CREATEDB"}
+		r := state.BackupRecord{ID: "db-1", Service: "db", Copies: []string{"s3://b"}, Verified: time.Unix(1, 0), Unrestorable: "grant it CREATEDB"}
 		v.Cluster.Backups = v.Cluster.Backups.Put(state.BackupKey("db", r.ID), r)
 		if p, _ := v.Backup("db"); p.Key != problems.BackupUnrestorable || p.Severity != want || !strings.Contains(p.Summary, r.Unrestorable) {
 			t.Errorf("problem %+v, want severity %s", p, want)
