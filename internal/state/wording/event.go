@@ -233,7 +233,7 @@ func instance(e state.Event) string {
 	case state.EventJobCompleted:
 		return fmt.Sprintf("%s completed after %s", e.Instance, state.Brief(e.Duration))
 	case state.EventJobDue:
-		return fmt.Sprintf("%s is running again, as requested by %s", e.Service, e.By)
+		return fmt.Sprintf("%s will run, as requested by %s", e.Service, e.By)
 	case state.EventInstanceLog:
 		if e.Detail == "" {
 			return fmt.Sprintf("the last log lines of %s require permission to read logs", e.Instance)

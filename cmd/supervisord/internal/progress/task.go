@@ -158,7 +158,7 @@ func progressGap(elapsed float64) float64 { return min(max(1, elapsed/2), 60) }
 // progressLine formats a task's progress, with the rate since the previous
 // line.
 func progressLine(p, last api.TaskProgress) string {
-	line := fmt.Sprintf("%-9s %6.1fs  %10s of dump  %10s stored", p.Phase, p.Seconds, console.Bytes(p.Dumped), console.Bytes(p.Stored))
+	line := fmt.Sprintf("%-9s %6.1fs  %10s of data  %10s stored", p.Phase, p.Seconds, console.Bytes(p.Dumped), console.Bytes(p.Stored))
 	if d := p.Seconds - last.Seconds; d > 0 && p.Dumped >= last.Dumped {
 		line += fmt.Sprintf("  %s/s", console.Bytes(int64(float64(p.Dumped-last.Dumped)/d)))
 	}
