@@ -121,6 +121,8 @@ func (c Cluster) deployedBy(revision uint64, job, hash string) uint64 {
 		r, _ := c.Releases.Get(ReleaseKey(revision))
 		previous, retained := c.Releases.Get(ReleaseKey(revision - 1))
 		switch {
+		case r.JobsSince[job] != 0:
+			return r.JobsSince[job]
 		case r.Back != 0:
 			revision = r.Back
 		case retained && previous.Spec.migrations()[job] == hash && c.Supports(stateformat.UnchangedJobs):
@@ -129,6 +131,20 @@ func (c Cluster) deployedBy(revision uint64, job, hash string) uint64 {
 			return revision
 		}
 	}
+}
+
+// jobsSince returns Release.JobsSince for a release that is about to be stored.
+func (c Cluster) jobsSince(r Release) map[string]uint64 {
+	migrations := r.Spec.migrations()
+	if len(migrations) == 0 || !c.Supports(stateformat.JobsSince) {
+		return nil
+	}
+	c.Releases = c.Releases.Put(ReleaseKey(r.Revision), r)
+	since := map[string]uint64{}
+	for job, hash := range migrations {
+		since[job] = c.deployedBy(r.Revision, job, hash)
+	}
+	return since
 }
 
 // JobsLackedBy returns the sorted jobs of a revision that are not known to have run on a version of a service's data.

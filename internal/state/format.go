@@ -14,7 +14,7 @@ import (
 // cannot apply a command that it does not support, so a command is proposed
 // only once every host in the cluster supports it. During a rolling upgrade,
 // new features wait for the last host.
-const Format = stateformat.UnchangedJobs
+const Format = stateformat.JobsSince
 
 // Supports reports whether every host supports a format. Fields that require
 // the format take effect only then. Only code that Apply can reach asks about

@@ -47,6 +47,9 @@ type Release struct {
 	// PlainHosts lists the hostnames with TLS that served HTTP and had no certificate when the release started.
 	// It requires stateformat.ExactDeploys.
 	PlainHosts []string `json:"plain_hosts,omitempty"`
+
+	// JobsSince maps each migration job to the revision that deployed its definition. It requires stateformat.JobsSince.
+	JobsSince map[string]uint64 `json:"jobs_since,omitempty"`
 }
 
 // ReleaseState is the status of a release.
@@ -202,6 +205,7 @@ func (ch *change) beginRelease(old Spec, r Release) {
 	r.Spec = ch.Spec
 	r.State = ReleaseRolling
 	r.PlainHosts = ch.plainHosts(old, compare)
+	r.JobsSince = ch.jobsSince(r)
 	r.Change = difference(old, ch.Spec).String()
 	ch.Rollout = Rollout{Revision: r.Revision, Began: ch.now, Good: good, Ran: before.Ran}
 	if ch.Supports(stateformat.DataFacts) {

@@ -24,7 +24,7 @@ func releasedLists() map[int]string {
 	return map[int]string{
 		17: "89ea83747694d4ac", 18: "0b24b09754e62a03", 19: "31cb2ee7d854ccb8",
 		20: "bfcb32990261f693", 21: "f7c6e35e8c899aff", 22: "6f8cb19bc24a1bb1", 23: "0b94e946bb963058", 24: "8f8d59b7794aea0b",
-		25: "9bb7e83842322875",
+		25: "9bb7e83842322875", 26: "e3b0c44298fc1c14",
 	}
 }
 
@@ -74,7 +74,9 @@ func readReleasedLists(t *testing.T) (lines []string, newest int) {
 		if sum := fmt.Sprintf("%x", sha256.Sum256(text)); !strings.HasPrefix(sum, want) {
 			t.Errorf("%s was changed: its checksum is %s", path, sum)
 		}
-		lines = append(lines, strings.Split(strings.TrimSpace(string(text)), "\n")...)
+		for line := range strings.Lines(string(text)) {
+			lines = append(lines, strings.TrimSpace(line))
+		}
 		newest = max(newest, format)
 	}
 	return lines, newest

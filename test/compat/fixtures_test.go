@@ -76,6 +76,7 @@ func fixtures() []fixture {
 		{"v23", 23, "15bd1fec", 6, 3, true, "d33436c6bfc15039"},
 		{"v24", 24, "852fed46", 6, 3, true, "8b087a977855df40"},
 		{"v25", 25, "c8326873", 6, 3, true, "aabd7a0d92327c13"},
+		{"v26", 26, "99068c59", 6, 3, true, "28ddc2d4b3ff0e64"},
 	}
 }
 

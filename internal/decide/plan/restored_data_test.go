@@ -127,6 +127,28 @@ func TestAReleaseThatLeavesTheJobUnchangedNeedsNoLaterMigration(t *testing.T) {
 	}
 }
 
+func TestTheDateOfAMigrationOutlastsItsRelease(t *testing.T) {
+	w := migrated(t, shopAt("v1")...)
+	w.deployShop("v2")
+	w.rollBack(0, false)
+	w.finishRelease()
+	id := w.backUpNow()
+	for n := range 12 {
+		w.release(append(shopAt("v1"), state.Service{Name: "cache", Hash: "1", Replicas: 1 + n%2})...)
+		w.finishRelease()
+	}
+	if _, retained := w.Releases.Get(state.ReleaseKey(4)); retained {
+		t.Fatal("the rollback is still retained")
+	}
+	w.restoreNow(id)
+	w.wantMissing("")
+
+	w.deployShop("v3")
+	w.finishRelease()
+	w.restoreNow(id)
+	w.wantMissing("migrate or 16")
+}
+
 func TestBackupFromBeforeTheUpgradeHasUnknownMigrations(t *testing.T) {
 	w := migrated(t, shopAt("v1")...)
 	w.DataHistories = state.Table[state.DataHistory]{}

@@ -70,6 +70,8 @@ const (
 	Sets = 25
 	// UnchangedJobs dates a migration by the revision that last changed its job, instead of by the active revision.
 	UnchangedJobs = 26
+	// JobsSince records that revision in each release, so that it outlasts the releases in between.
+	JobsSince = 27
 )
 
 // Floor is the oldest format with which this version can share a cluster, and FloorVersion is the
