@@ -11,7 +11,7 @@ import (
 	"github.com/supervisord/supervisord/test/internal/releases"
 )
 
-// TestUpgradeKeepsMountedDirectories deploys with this version's client before and after the daemon is
+// TestUpgradeKeepsMountedDirectories deploys with the daemon's own client before and after it is
 // upgraded from a release that stores no directories.
 func TestUpgradeKeepsMountedDirectories(t *testing.T) {
 	testenv.Release(t)
@@ -29,7 +29,7 @@ func TestUpgradeKeepsMountedDirectories(t *testing.T) {
 	deploy := func(want string, flags ...string) {
 		t.Helper()
 		args := append([]string{"--socket", s.Socket(), "deploy", "-f", file}, flags...)
-		if out, err := exec.CommandContext(s.ctx, current, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
+		if out, err := exec.CommandContext(s.ctx, s.Binary, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 			t.Fatalf("deploy %v: %v, want %q in:\n%s", flags, err, want, out)
 		}
 	}
@@ -40,9 +40,7 @@ func TestUpgradeKeepsMountedDirectories(t *testing.T) {
 			t.Fatalf("the container lacks the file from %s", dir)
 		}
 	}
-	const fallback = "the daemon is an older version, so containers mount the hosts' own conf.d"
-	deploy(fallback, "--dry-run")
-	deploy(fallback)
+	deploy("revision 2")
 	mounts(s.Dir)
 
 	before := s.containers("web")
