@@ -17,6 +17,10 @@ import (
 func (v view) backupOf(r state.BackupRecord) api.Backup {
 	b := api.Backup{BackupRecord: r, Partial: len(r.Missing)+len(r.Absent) > 0, Restorable: r.Restorable()}
 	b.SharedWith = plan.RestoredWith(v.For(r.Service), r.Service)
+	if v.LeftWithHost(r) {
+		b.Restorable, b.TestError = false, "its host was removed"
+		return b
+	}
 	if b.Restorable || r.Damaged != "" {
 		return b
 	}

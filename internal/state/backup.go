@@ -232,13 +232,18 @@ func (c Cluster) FindBackup(id string) (BackupRecord, bool) {
 	return BackupRecord{}, false
 }
 
+// LeftWithHost reports whether only the directories of a removed host have a backup.
+func (c Cluster) LeftWithHost(r BackupRecord) bool {
+	_, hasHost := c.Hosts.Get(r.Host)
+	return !hasHost && !slices.ContainsFunc(r.Copies, isBucket)
+}
+
 // KnownToRestore returns a service's newest backup that has passed a restore
 // test, and has not left the cluster with its host.
 func (c Cluster) KnownToRestore(service string) (BackupRecord, bool) {
 	var newest BackupRecord
 	for r := range c.BackupsOf(service) {
-		_, hasHost := c.Hosts.Get(r.Host)
-		if r.Restorable() && (hasHost || slices.ContainsFunc(r.Copies, isBucket)) {
+		if r.Restorable() && !c.LeftWithHost(r) {
 			newest = r
 		}
 	}

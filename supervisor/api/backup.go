@@ -37,6 +37,7 @@ type Backup struct {
 	Restorable bool `json:"restorable"`
 	// TestError is why the last restore test failed, if the backup has never passed one and is not
 	// known to be damaged. It is omitted once the cluster no longer retains that task's result.
+	// It also reports a backup that has left the cluster with its host.
 	TestError string `json:"test_error,omitempty"`
 	// SharedWith lists the other services whose data a restore in place also replaces.
 	SharedWith []string `json:"shared_with,omitempty"`

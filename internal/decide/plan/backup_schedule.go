@@ -322,7 +322,7 @@ func (s backupSchedule) testHost(b state.BackupRecord, usual string) string {
 // restore test. The first backup is then tested without waiting for the schedule.
 func neverRestoreTested(c state.Cluster, service string) bool {
 	for b := range c.BackupsOf(service) {
-		if !b.Unavailable() && (!b.Verified.IsZero() || b.Damaged != "") {
+		if !b.Unavailable() && !c.LeftWithHost(b) && (!b.Verified.IsZero() || b.Damaged != "") {
 			return false
 		}
 	}

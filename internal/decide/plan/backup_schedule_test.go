@@ -421,3 +421,16 @@ func TestDueTimeStoredByEarlierVersionIsCorrected(t *testing.T) {
 	w.finish("")
 	w.wants(w.round())
 }
+
+func TestABackupIsTestedAtOnceIfTheVerifiedOnesLeftWithTheirHost(t *testing.T) {
+	for host, want := range map[string]state.TaskKind{"removed": state.TaskRestoreTest, "a": ""} {
+		w := backedUp(t, func(b *state.Backup) { b.Verify = "@weekly" })
+		w.amendBackup(w.backUpNow(), func(b *state.BackupRecord) { b.Host, b.Copies, b.Verified = host, []string{"/b"}, w.now })
+		w.now = w.now.Add(time.Minute)
+		w.backUpNow()
+		w.round()
+		if task, _ := w.Tasks.Get("db"); task.Kind != want {
+			t.Errorf("with a verified backup on host %s, the task is %q, want %q", host, task.Kind, want)
+		}
+	}
+}
