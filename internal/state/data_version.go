@@ -140,11 +140,27 @@ func (c Cluster) jobsSince(r Release) map[string]uint64 {
 		return nil
 	}
 	c.Releases = c.Releases.Put(ReleaseKey(r.Revision), r)
+	target, _ := c.Releases.Get(ReleaseKey(r.Back))
 	since := map[string]uint64{}
 	for job, hash := range migrations {
-		since[job] = c.deployedBy(r.Revision, job, hash)
+		from := r.Revision
+		if stays := r.Back != 0 && target.Spec.migrations()[job] != hash; stays {
+			from--
+		}
+		since[job] = c.deployedBy(from, job, hash)
 	}
 	return since
+}
+
+// forgetJobsSince clears Release.JobsSince for a host that cannot store it, because all hosts must date migrations alike.
+func (ch *change) forgetJobsSince() {
+	ch.eachProject(func() {
+		for r := range ch.Releases.Values() {
+			if r.JobsSince != nil {
+				ch.amend(r.Revision, func(r *Release) { r.JobsSince = nil })
+			}
+		}
+	})
 }
 
 // JobsLackedBy returns the sorted jobs of a revision that are not known to have run on a version of a service's data.

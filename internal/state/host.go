@@ -256,6 +256,9 @@ func (cmd RegisterHost) apply(ch *change) error {
 	h.Surveys = cmd.Surveys
 	h.Platform = cmd.Platform
 	ch.Hosts = ch.Hosts.Put(h.Name, h)
+	if !h.Supports(stateformat.JobsSince) {
+		ch.forgetJobsSince()
+	}
 	if !known {
 		ch.event(Event{Kind: EventHostJoined, Host: h.Name})
 	}

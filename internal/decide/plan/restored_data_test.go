@@ -149,6 +149,28 @@ func TestTheDateOfAMigrationOutlastsItsRelease(t *testing.T) {
 	w.wantMissing("migrate or 16")
 }
 
+func TestAJobThatStaysInARollbackKeepsItsDate(t *testing.T) {
+	w := migrated(t, shopAt("v1")...)
+	b, _ := w.FindBackup(w.backUpNow())
+	w.deployShop("v2")
+	w.must(state.RollBack{Revision: 3, To: 2, By: "ann", Stays: &map[string]string{"migrate": "its image is gone"}})
+	w.finishRelease()
+	w.deployShop("v2")
+	if got := w.JobsLackedBy(b.Data.DataVersion, w.Spec, "db"); !slices.Equal(got, []string{"migrate"}) {
+		t.Errorf("the data of v1 lacks %q, want migrate", got)
+	}
+}
+
+func TestAnOlderHostLeavesNoDatesThatItCannotStore(t *testing.T) {
+	for format, want := range map[int]uint64{stateformat.JobsSince: 2, stateformat.UnchangedJobs: 0} {
+		w := migrated(t, shopAt("v1")...)
+		w.must(state.RegisterHost{Name: "late", Address: "10.0.0.9", CPUs: 4, Memory: 8 << 30, Format: format})
+		if r, _ := w.Releases.Get(state.ReleaseKey(2)); r.JobsSince["migrate"] != want {
+			t.Errorf("beside format %d, the release has %v, want revision %d", format, r.JobsSince, want)
+		}
+	}
+}
+
 func TestBackupFromBeforeTheUpgradeHasUnknownMigrations(t *testing.T) {
 	w := migrated(t, shopAt("v1")...)
 	w.DataHistories = state.Table[state.DataHistory]{}
