@@ -27,8 +27,8 @@ var (
 	workloadCount = flag.Int("twin.runs", 30, "the number of its workloads")
 )
 
-// workloadsAtOnce fit on two cores, because the applications mostly sleep.
-const workloadsAtOnce = 10
+// workloadsAtOnce leaves idle CPU on two slow cores, of which one workload needs a sixth. Without idle CPU, both sides fail.
+const workloadsAtOnce = 3
 
 // BenchmarkGeneratedTwins sends generated workloads through the shipped configuration and through a plain nginx with
 // least_conn, at the same moments. Each has its own instances. It prints the failed requests.
