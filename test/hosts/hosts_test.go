@@ -318,9 +318,10 @@ func deploys(s *scene) {
 	with := func(environment string) string {
 		return strings.Replace(file, "    user:", "    environment: {"+environment+"}\n    user:", 1)
 	}
-	deploy := func(h *hosts.Host, text string) (string, error) {
+	deploy := func(h *hosts.Host, text string, flags ...string) (string, error) {
 		begin := time.Now()
-		out, err := h.Feed(s.Context(), strings.NewReader(text), "supervisord", "deploy", "-f", "-")
+		command := append([]string{"supervisord", "deploy", "-f", "-"}, flags...)
+		out, err := h.Feed(s.Context(), strings.NewReader(text), command...)
 		s.Logf("%s after %s, error %v", strings.TrimSpace(out), time.Since(begin).Round(100*time.Millisecond), err)
 		return out, err
 	}
@@ -345,9 +346,12 @@ func deploys(s *scene) {
 		}
 	}
 	s.eventually("all is well", 3*time.Minute, s.healthy(s.Hosts...))
+	if _, err := deploy(other, with(`WORK_MS: "7"`)); err == nil || !strings.Contains(err.Error(), "newer in the cluster") {
+		s.Errorf("a file that would undo the image: %v", err)
+	}
 	ended := make(chan error, 1)
 	go func() {
-		_, err := deploy(other, with(`WORK_MS: "7"`))
+		_, err := deploy(other, with(`WORK_MS: "7"`), "--overwrite", "services.backend.image")
 		ended <- err
 	}()
 	time.Sleep(1500 * time.Millisecond)
