@@ -127,6 +127,7 @@ func names(s *scene) {
 	close(stop)
 	s.Logf("while the database was killed and came back, %s", <-failed)
 
-	s.deploy(first, file, "--replace-project", "supervisord")
+	// The cluster's file is an edit on a host.
+	s.deploy(first, file, "--replace-project", "supervisord", "--overwrite", "docker-compose.prod.yml")
 	s.eventually("all is well, and no relay is left", 3*time.Minute, s.healthy(s.Hosts...))
 }
