@@ -38,11 +38,12 @@ tar -chf - $programs $(ldd $programs 2>/dev/null | grep -o '/[^ :]* ' | sort -u)
 	text := fmt.Sprintf(backedUp, h.Name)
 	s.must(h.Write(s.Context(), "/tmp/backups.yml", text))
 	const refused = "/mnt/backups: the systemd service cannot write there; allow it with ReadWritePaths=/mnt/backups"
-	if out := s.exec(h, "sh", "-c", "supervisord validate /tmp/backups.yml 2>&1"); !strings.Contains(out, refused) || strings.Count(out, "cannot be written") != 1 {
-		s.Errorf("validate says\n%s", out)
+	out, err := h.Exec(s.Context(), "sh", "-c", "supervisord validate /tmp/backups.yml 2>&1")
+	if err == nil || !strings.Contains(out, refused) || strings.Count(out, "cannot be written") != 1 {
+		s.Errorf("validate ends with %v, and says\n%s", err, out)
 	}
 	s.exec(h, "supervisord", "deploy", "-f", "/tmp/backups.yml", "--no-backup")
-	out, _ := h.Exec(s.Context(), "sh", "-c", "supervisord backup now cache 2>&1")
+	out, _ = h.Exec(s.Context(), "sh", "-c", "supervisord backup now cache 2>&1")
 	if !strings.Contains(out, "ReadWritePaths=/mnt/backups") {
 		s.Errorf("the first backup says\n%s", out)
 	}
