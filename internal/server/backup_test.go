@@ -81,6 +81,22 @@ func TestBackupReportsItsFailedRestoreTest(t *testing.T) {
 	}
 }
 
+func TestBackupThatLeftWithItsHostIsNotRestorable(t *testing.T) {
+	b, _ := backedUp(t)
+	b.Must(state.RegisterHost{Name: "beta", Address: "127.0.0.9", CPUs: 2, Memory: 4 << 30, Format: state.Format})
+	b.Must(state.RemoveHost{Name: "alpha", Force: true, AbandonData: true})
+	all, err := client(t, api.Target{URL: serve(t, handler(b)).URL}).Backups(t.Context(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if verified := all.Backups[1]; verified.Restorable || verified.TestError != "its host was removed" {
+		t.Errorf("the verified backup is %+v", verified)
+	}
+	if known := all.Services[0].KnownToRestore; known != nil {
+		t.Errorf("known to restore: %+v", known)
+	}
+}
+
 // exampleWithExternalDatabase returns the example with an external database that has no
 // backups yet, and a function that fails its first backup.
 func exampleWithExternalDatabase() (b *apitest.Backend, fail func()) {
