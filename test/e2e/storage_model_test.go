@@ -149,7 +149,13 @@ func (m *storageModel) save(text string) {
 	}
 }
 
-func (m *storageModel) deploy() { m.run(m.next(), 0, nil, "deploy", "-f", "-") }
+// send deploys a file, which may replace what an earlier step has edited on the host.
+func (m *storageModel) send(text string, code int, output []string, flags ...string) {
+	m.t.Helper()
+	m.run(text, code, output, append([]string{"deploy", "-f", "-", "--overwrite", "docker-compose.prod.yml"}, flags...)...)
+}
+
+func (m *storageModel) deploy() { m.send(m.next(), 0, nil) }
 
 func (m *storageModel) edit() {
 	m.fileInSync()
@@ -192,7 +198,7 @@ func (m *storageModel) otherStorage() string {
 }
 
 func (m *storageModel) deployOtherStorage() {
-	m.run(m.otherStorage(), exitRejected, []string{"--change-storage " + m.service}, "deploy", "-f", "-")
+	m.send(m.otherStorage(), exitRejected, []string{"--change-storage " + m.service})
 }
 
 func (m *storageModel) editToOtherStorage() {
@@ -213,7 +219,7 @@ func (m *storageModel) editToOtherStorage() {
 // rename is rejected, because the new service would not get the anonymous volume.
 func (m *storageModel) rename() {
 	renamed := strings.Replace(m.next(), "  "+m.service+":", "  renamed:", 1)
-	m.run(renamed, exitRejected, []string{"renamed would take the place of " + m.service, "at /data"}, "deploy", "-f", "-")
+	m.send(renamed, exitRejected, []string{"renamed would take the place of " + m.service, "at /data"})
 }
 
 func (m *storageModel) removeAndAdd() {
@@ -223,13 +229,13 @@ func (m *storageModel) removeAndAdd() {
 	image := fmt.Sprint(repository, ":", m.version)
 	m.docker("tag", shared, image)
 	m.t.Cleanup(func() { removeImages(m.t, repository) })
-	m.run(fmt.Sprintf("name: %s\nservices:\n  idle: {image: %s, deploy: {replicas: 0}}\n", m.project(), image), 0, nil, "deploy", "-f", "-")
+	m.send(fmt.Sprintf("name: %s\nservices:\n  idle: {image: %s, deploy: {replicas: 0}}\n", m.project(), image), 0, nil)
 	m.deploy()
 }
 
 func (m *storageModel) failedDeploy() {
 	broken := strings.NewReplacer(`[sleep, "10000"]`, `[sh, -c, "exit 3"]`, "monitor: 10ms", "monitor: 10m").Replace(m.next())
-	m.run(broken, 1, []string{"exit code 3"}, "deploy", "-f", "-")
+	m.send(broken, 1, []string{"exit code 3"})
 	m.settled()
 }
 
@@ -245,7 +251,7 @@ func (m *storageModel) restartDaemon() {
 
 func (m *storageModel) interruptedDeploy() {
 	m.replaced(func(string) {
-		m.run(m.next(), 0, nil, "deploy", "-f", "-", "--detach")
+		m.send(m.next(), 0, nil, "--detach")
 		m.restartDaemon()
 	})
 }
