@@ -82,21 +82,24 @@ func BenchmarkMishaps(b *testing.B) {
 	}
 }
 
-// sickStacks has the port of each example stack's application, and the edits that add /fall-sick to a
-// copy of its sources. The instance that gets that request can no longer use its database.
+// sickStacks has the port of each example stack's application, the requests per second through each proxy,
+// and the edits that add /fall-sick to a copy of its sources. The instance that gets that request can no
+// longer use its database.
 var sickStacks = map[string]struct {
 	port  int
+	rate  float64
 	edits []sourceEdit
 }{
-	"express": {3000, []sourceEdit{{"server.js", `app.get("/health"`,
+	"express": {3000, 10, []sourceEdit{{"server.js", `app.get("/health"`,
 		`app.get("/fall-sick", (req, res) => { db.end(); res.end(); });` + "\n" + `app.get("/health"`}}},
-	"django": {8000, []sourceEdit{{"notes/urls.py", "urlpatterns = [", `def fall_sick(request):
+	"django": {8000, 10, []sourceEdit{{"notes/urls.py", "urlpatterns = [", `def fall_sick(request):
     Note.objects = None
     return HttpResponse()
 
 
 urlpatterns = [path("fall-sick", fall_sick), `}}},
-	"wordpress": {9000, []sourceEdit{{"plugins/site.php", "// WordPress has connected", `
+	// A page takes up to 75 ms of CPU time, so ten requests per second would leave two cores no time for a deploy.
+	"wordpress": {9000, 4, []sourceEdit{{"plugins/site.php", "// WordPress has connected", `
 if (str_starts_with($_SERVER['REQUEST_URI'] ?? '', '/fall-sick')) {
     touch('/dev/shm/sick');
     exit;
@@ -105,8 +108,7 @@ add_action('init', fn() => file_exists('/dev/shm/sick') && dead_db());
 // WordPress has connected`}}},
 }
 
-// BenchmarkStackMishaps is BenchmarkMishaps for the stacks in examples/, with three instances and ten
-// requests per second through each proxy.
+// BenchmarkStackMishaps is BenchmarkMishaps for the stacks in examples/, with three instances.
 func BenchmarkStackMishaps(b *testing.B) {
 	for _, e := range exampleStacks {
 		b.Run(e.name+"-instance", func(b *testing.B) {
@@ -131,7 +133,7 @@ func measureStackDeploy(b *testing.B, e exampleStack, edits []sourceEdit) {
 
 func startMishapStack(b *testing.B, e exampleStack) *mishapRig {
 	image := versionImage(b, e, slices.Concat(e.good, sickStacks[e.name].edits)...)
-	m := newMishapRig(b, 10)
+	m := newMishapRig(b, sickStacks[e.name].rate)
 	m.port = sickStacks[e.name].port
 	m.fastCGI = e.name == "wordpress"
 	m.traffic.Host = e.name + ".example.com"
