@@ -36,6 +36,9 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 	hint := "roll back without --with-data, or pass --backup with an ID from supervisord backup list"
 	switch {
 	case len(missing) > 0:
+		if commands, ok := pointRestores(c, missing, replacing.At); ok {
+			hint = "use the continuous backup: roll back without --with-data, and then run " + commands + " with a time before that deploy"
+		}
 		if len(ids) > 0 {
 			hint += "; the backups of the other services are " + strings.Join(ids, ", ")
 		}
@@ -46,6 +49,19 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 			"no backup was taken before a deploy after revision %d (x-backup.before_deploy)", target.Revision)}
 	}
 	return inRestoreOrder(data), nil
+}
+
+// pointRestores returns the commands that restore services from their continuous backups, or false unless
+// each of those has the given time. They name no time, because a canary migrates before its revision is active.
+func pointRestores(c state.Cluster, services []string, at time.Time) (string, bool) {
+	var commands []string
+	for _, service := range services {
+		if _, ok := c.FindBackup(state.Point{Service: service, At: at}.ID()); !ok || at.IsZero() {
+			return "", false
+		}
+		commands = append(commands, "supervisord backup restore "+service+" --at TIME")
+	}
+	return strings.Join(commands, " and "), true
 }
 
 func refuseIncomplete(target state.Release) *Refusal {

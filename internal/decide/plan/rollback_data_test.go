@@ -1,6 +1,7 @@
 package plan_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -100,6 +101,38 @@ func TestEditAndPromotionTakeTheBackupForARollbackWithData(t *testing.T) {
 			}
 			w.round()
 			w.wantRunning("migrate", "v2:1")
+		})
+	}
+}
+
+func TestRollbackWithoutDumpNamesTheContinuousBackup(t *testing.T) {
+	committed := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for name, tc := range map[string]struct {
+		// baseEnded is relative to the deploy.
+		baseEnded time.Duration
+		want      string
+	}{
+		"the archive has the time": {-time.Hour, "roll back without --with-data, and then run supervisord backup restore db --at TIME"},
+		"the archive starts later": {time.Minute, "pass --backup with an ID"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := state.New()
+			for n, hash := range []string{"A", "B"} {
+				c.Spec = state.Spec{Revision: uint64(n + 1), Services: map[string]state.Service{
+					"db": {Name: "db", Hash: hash, Backup: &state.Backup{Engine: "postgres", BeforeDeploy: true}},
+				}}
+				c.Releases = c.Releases.Put(state.ReleaseKey(c.Spec.Revision), state.Release{Revision: c.Spec.Revision, Spec: c.Spec, At: committed})
+			}
+			chain := state.Chain{
+				ID: "1", Bases: []state.BaseBackup{{Ended: committed.Add(tc.baseEnded)}},
+				Copies: []state.ChainCopy{{Target: "s3://b", End: 1, Until: committed.Add(time.Hour)}},
+			}
+			c.Archives = c.Archives.Put("db", state.Archive{Service: "db", Chains: []state.Chain{chain}})
+			target, _ := c.Releases.Get(state.ReleaseKey(1))
+			_, err := plan.RollbackBackups(c, target)
+			if refusal, ok := errors.AsType[*plan.Refusal](err); !ok || !strings.Contains(refusal.Hint, tc.want) {
+				t.Errorf("got %#v, want a hint with %q", err, tc.want)
+			}
 		})
 	}
 }
