@@ -95,7 +95,8 @@ func attachLinks(w *world) hooks {
 // cutLink cuts the link of the follower that has the fewest instances.
 func (m *linkModel) cutLink(st step) {
 	leader, c := m.leader(), m.state()
-	if leader == nil || m.anyHostDisturbed() {
+	// A shrunk scenario may have only one host.
+	if leader == nil || len(m.hosts) == 1 || m.anyHostDisturbed() {
 		return
 	}
 	followers := slices.DeleteFunc(slices.Clone(m.hosts), func(h *simHost) bool { return h == leader })
