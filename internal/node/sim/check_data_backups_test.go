@@ -329,11 +329,32 @@ func (d *dataModel) checkNothingToRollBack(c state.Cluster, revision uint64) {
 	defer d.lock()()
 	for service, had := range d.backups.left[target.Revision].services {
 		promised := target.Spec.BackupOf(service).BeforeDeploy && had.count() > 0 && d.needsBackupAfter(target.Revision, service)
+		if _, taken := c.FindBackup(target.Backups[service]); taken && leftToArchive(c.Spec, target) {
+			continue
+		}
 		if promised && target.Revision+1 == c.Spec.Revision && target.Migration != state.MigrationIncomplete {
 			d.fail("rollback-data",
 				"there is no backup of %s for a rollback with data to the previous revision, %d", service, target.Revision)
 		}
 	}
+}
+
+// leftToArchive reports whether the release of next has migrated a database that has a continuous backup
+// instead of a dump of target's data. The operator restores that to a time, which no rollback does.
+func leftToArchive(next state.Spec, target state.Release) bool {
+	return slices.ContainsFunc(target.Spec.BackedUp(), func(service string) bool {
+		b := target.Spec.BackupOf(service)
+		return b.Continuous != nil && !b.BeforeDeploy && next.BacksUpBeforeMigration(service) && target.Backups[service] == ""
+	})
+}
+
+// awaitsImpossibleBackup reports whether a release has paused because the operator requires a backup
+// of the files of a service that has none of its own.
+func awaitsImpossibleBackup(c state.Cluster, r state.Release) bool {
+	return c.Rollout.Paused && slices.ContainsFunc(c.Spec.BackedUp(), func(service string) bool {
+		b := c.Spec.BackupOf(service)
+		return b.BeforeDeploy && b.OfFiles() && len(c.Spec.BackedUpStorage(service)) == 0 && strings.Contains(r.Why, "the backup of "+service)
+	})
 }
 
 // needsBackupAfter reports whether the release that followed a revision must have backed up a service.

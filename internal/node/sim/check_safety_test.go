@@ -292,7 +292,7 @@ func (w *world) checkVerdicts(before, after state.Cluster) {
 	now, _ := after.Releases.Get(state.ReleaseKey(before.Spec.Revision))
 	switch {
 	case now.State == state.ReleaseFailed && was.State != now.State, after.Rollout.Paused && !before.Rollout.Paused:
-		if !w.hasCause(before, before.Spec, w.of(after).releaseBegan.Add(-time.Minute)) {
+		if !awaitsImpossibleBackup(after, now) && !w.hasCause(before, before.Spec, w.of(after).releaseBegan.Add(-time.Minute)) {
 			w.fail("good-release-passes", "revision %d is %s without cause: %s", now.Revision, now.State, now.Why)
 		}
 		w.of(after).failedShare = map[string]float64{}
