@@ -36,10 +36,9 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 	hint := "roll back without --with-data, or pass --backup with an ID from supervisord backup list"
 	switch {
 	case len(missing) > 0:
-		if commands, ok := pointRestores(c, missing, replacing.At); ok {
-			hint = "use the continuous backup: roll back without --with-data, and then run " + commands + " with a time before that deploy"
-		}
-		if len(ids) > 0 {
+		if areArchived(c, missing, replacing.At) {
+			hint = wayBackByTime(c, target, inRestoreOrder(data), missing)
+		} else if len(ids) > 0 {
 			hint += "; the backups of the other services are " + strings.Join(ids, ", ")
 		}
 		return nil, &Refusal{Reason: RefusalUnavailable, Hint: hint, Message: fmt.Sprintf(
@@ -51,17 +50,28 @@ func RollbackBackups(c state.Cluster, target state.Release) (data []state.Backup
 	return inRestoreOrder(data), nil
 }
 
-// pointRestores returns the commands that restore services from their continuous backups, or false unless
-// each of those has the given time. They name no time, because a canary migrates before its revision is active.
-func pointRestores(c state.Cluster, services []string, at time.Time) (string, bool) {
+// areArchived reports whether continuous backups can restore all of the services to a time, which is zero if it is unknown.
+func areArchived(c state.Cluster, services []string, at time.Time) bool {
+	return !at.IsZero() && !slices.ContainsFunc(services, func(service string) bool {
+		_, ok := c.FindBackup(state.Point{Service: service, At: at}.ID())
+		return !ok
+	})
+}
+
+// wayBackByTime lists the commands that replace a rollback with data if the archived services have only their
+// continuous backups. It names no time, because a canary migrates before its revision is active.
+func wayBackByTime(c state.Cluster, target state.Release, data []state.BackupRecord, archived []string) string {
 	var commands []string
-	for _, service := range services {
-		if _, ok := c.FindBackup(state.Point{Service: service, At: at}.ID()); !ok || at.IsZero() {
-			return "", false
-		}
+	if active, _ := c.Releases.Get(state.ReleaseKey(c.Spec.Revision)); active.Back != target.Revision {
+		commands = append(commands, fmt.Sprint("supervisord rollback ", target.Revision))
+	}
+	for _, b := range data {
+		commands = append(commands, "supervisord backup restore "+b.ID)
+	}
+	for _, service := range archived {
 		commands = append(commands, "supervisord backup restore "+service+" --at TIME")
 	}
-	return strings.Join(commands, " and "), true
+	return "use the continuous backup: run " + strings.Join(commands, ", then ") + " with a time before that deploy"
 }
 
 func refuseIncomplete(target state.Release) *Refusal {

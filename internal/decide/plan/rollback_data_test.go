@@ -106,29 +106,38 @@ func TestEditAndPromotionTakeTheBackupForARollbackWithData(t *testing.T) {
 }
 
 func TestRollbackWithoutDumpNamesTheContinuousBackup(t *testing.T) {
+	const restores = "supervisord backup restore web-0, then supervisord backup restore db --at TIME"
+	const olderDump = "pass --backup with an ID from supervisord backup list; the backups of the other services are web-0"
 	committed := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for name, tc := range map[string]struct {
-		// baseEnded is relative to the deploy.
+		// baseEnded is relative to the deploy of revision 2. back is the revision that revision 3 has returned to.
 		baseEnded time.Duration
+		back      uint64
+		forgotten bool
 		want      string
 	}{
-		"the archive has the time": {-time.Hour, "roll back without --with-data, and then run supervisord backup restore db --at TIME"},
-		"the archive starts later": {time.Minute, "pass --backup with an ID"},
+		"the archive has the time":     {baseEnded: -time.Hour, want: "run supervisord rollback 1, then " + restores},
+		"the code is back already":     {baseEnded: -time.Hour, back: 1, want: "run " + restores},
+		"the archive starts later":     {baseEnded: time.Minute, want: olderDump},
+		"the deploy's time is unknown": {baseEnded: -time.Hour, forgotten: true, want: olderDump},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := state.New()
-			for n, hash := range []string{"A", "B"} {
-				c.Spec = state.Spec{Revision: uint64(n + 1), Services: map[string]state.Service{
-					"db": {Name: "db", Hash: hash, Backup: &state.Backup{Engine: "postgres", BeforeDeploy: true}},
-				}}
-				c.Releases = c.Releases.Put(state.ReleaseKey(c.Spec.Revision), state.Release{Revision: c.Spec.Revision, Spec: c.Spec, At: committed})
+			c.Spec = state.Spec{Revision: 3, Services: map[string]state.Service{
+				"db":  {Name: "db", Backup: &state.Backup{Engine: "postgres", BeforeDeploy: true}},
+				"web": {Name: "web", Backup: &state.Backup{Engine: state.EngineFiles, BeforeDeploy: true}},
+			}}
+			target := state.Release{Revision: 1, Spec: c.Spec, Backups: map[string]string{"web": "web-0"}}
+			c.Releases = c.Releases.Put(state.ReleaseKey(1), target).Put(state.ReleaseKey(3), state.Release{Revision: 3, Back: tc.back})
+			if !tc.forgotten {
+				c.Releases = c.Releases.Put(state.ReleaseKey(2), state.Release{Revision: 2, At: committed})
 			}
+			c.Backups = c.Backups.Put(state.BackupKey("web", "web-0"), state.BackupRecord{ID: "web-0", Service: "web", Engine: state.EngineFiles})
 			chain := state.Chain{
 				ID: "1", Bases: []state.BaseBackup{{Ended: committed.Add(tc.baseEnded)}},
 				Copies: []state.ChainCopy{{Target: "s3://b", End: 1, Until: committed.Add(time.Hour)}},
 			}
 			c.Archives = c.Archives.Put("db", state.Archive{Service: "db", Chains: []state.Chain{chain}})
-			target, _ := c.Releases.Get(state.ReleaseKey(1))
 			_, err := plan.RollbackBackups(c, target)
 			if refusal, ok := errors.AsType[*plan.Refusal](err); !ok || !strings.Contains(refusal.Hint, tc.want) {
 				t.Errorf("got %#v, want a hint with %q", err, tc.want)

@@ -329,7 +329,7 @@ func (d *dataModel) checkNothingToRollBack(c state.Cluster, revision uint64) {
 	defer d.lock()()
 	for service, had := range d.backups.left[target.Revision].services {
 		promised := target.Spec.BackupOf(service).BeforeDeploy && had.count() > 0 && d.needsBackupAfter(target.Revision, service)
-		if _, taken := c.FindBackup(target.Backups[service]); taken && leftToArchive(c.Spec, target) {
+		if _, taken := c.FindBackup(target.Backups[service]); taken && leftToArchive(c, target) {
 			continue
 		}
 		if promised && target.Revision+1 == c.Spec.Revision && target.Migration != state.MigrationIncomplete {
@@ -339,12 +339,13 @@ func (d *dataModel) checkNothingToRollBack(c state.Cluster, revision uint64) {
 	}
 }
 
-// leftToArchive reports whether the release of next has migrated a database that has a continuous backup
+// leftToArchive reports whether the active release has migrated a database that has a continuous backup
 // instead of a dump of target's data. The operator restores that to a time, which no rollback does.
-func leftToArchive(next state.Spec, target state.Release) bool {
+func leftToArchive(c state.Cluster, target state.Release) bool {
 	return slices.ContainsFunc(target.Spec.BackedUp(), func(service string) bool {
 		b := target.Spec.BackupOf(service)
-		return b.Continuous != nil && !b.BeforeDeploy && next.BacksUpBeforeMigration(service) && target.Backups[service] == ""
+		_, archived := c.Archives.Get(service)
+		return archived && !b.BeforeDeploy && c.Spec.BacksUpBeforeMigration(service) && target.Backups[service] == ""
 	})
 }
 
@@ -353,7 +354,8 @@ func leftToArchive(next state.Spec, target state.Release) bool {
 func awaitsImpossibleBackup(c state.Cluster, r state.Release) bool {
 	return c.Rollout.Paused && slices.ContainsFunc(c.Spec.BackedUp(), func(service string) bool {
 		b := c.Spec.BackupOf(service)
-		return b.BeforeDeploy && b.OfFiles() && len(c.Spec.BackedUpStorage(service)) == 0 && strings.Contains(r.Why, "the backup of "+service)
+		impossible := b.BeforeDeploy && b.OfFiles() && len(c.Spec.BackedUpStorage(service)) == 0
+		return impossible && strings.Contains(r.Why, "the backup of "+service+" before the release failed")
 	})
 }
 
