@@ -215,6 +215,10 @@ func (e entry) hasTakenOver(target Copy) bool {
 	if !ro.Of(e.s.Name) {
 		return ro.Revision == 0 || ro.Back || lacking(e.c, target) == ""
 	}
+	// A stopped site serves no clients. It may wait for a stopped job indefinitely, and its release waits for the pages.
+	if scale, _ := e.c.Scales.Get(e.s.Name); scale.Stopped() {
+		return lacking(e.c, target) == ""
+	}
 	p, _ := e.c.Progress.Get(e.s.Name)
 	return state.StageReplacement.Before(p.Stage) || (p.Stage == state.StageReplacement && e.serves(e.s))
 }

@@ -56,6 +56,9 @@ func TestPagesComeFromTheReleaseThatServes(t *testing.T) {
 	front("a new instance is ready", "web:2", stage(state.StageReplacement), newIsReady)
 	front("a static site waits", "web:1", stage(state.StageBackups), noInstances)
 	front("a static site has passed its stages", "web:2", stage(state.StageVerdict), noInstances)
+	stopped := func(s *statetest.Scene) { s.WebScale.Rest = &state.Rest{By: "ann"} }
+	front("a stopped site waits for a stopped job", "web:2", stage(state.StageJobs), noInstances, stopped, reports(state.FilesStatus{}))
+	front("hosts lack the files of a stopped site", "web:1", stage(state.StageBackups), noInstances, stopped)
 	front("the release is over", "web:2", func(s *statetest.Scene) { s.Rollout = state.Rollout{} })
 	front("the same instances have served an earlier release", "web:2", newIsReady, func(s *statetest.Scene) {
 		s.Retain(state.Release{Revision: 3})

@@ -51,13 +51,15 @@ func upScenarios() map[string]scenario {
 	addService(withWorker, "worker", "worker:1")
 	up := func(edit composeKeys) step { return step{action: "up", edit: edit} }
 	withDatabase := migratedProject().with(composeKeys{"services.web.depends_on.db.condition": "service_started"})
+	withFiles := migratedProject().with(composeKeys{"services.web.x-ingress": "{hosts: [web.test], port: 4000, files: " + imageAssets + "}"})
 	return map[string]scenario{
 		"up after a stop":            inTurn(1, withWorker, step{action: "stop", service: "worker"}, up(nil)),
 		"up after a stop and a down": inTurn(1, withWorker, step{action: "stop", service: "worker"}, step{action: "down"}, up(webImage("web:2"))),
 		"up of a site whose database is stopped": inTurn(1, withDatabase, step{action: "stop", service: "db"},
 			step{action: "deploy"}, step{action: "deploy", after: time.Minute}),
-		"up that restarts the database":    inTurn(1, withDatabase, up(composeKeys{"services.db.environment.STARTS_IN": "5s"})),
-		"site without visitors that fails": inTurn(3, siteProject(), up(webImage("web:2-"+string(servesNoPages)))),
+		"up of new files and a migration after a down": inTurn(1, withFiles, step{action: "down"}, up(webImage("web:2"))),
+		"up that restarts the database":                inTurn(1, withDatabase, up(composeKeys{"services.db.environment.STARTS_IN": "5s"})),
+		"site without visitors that fails":             inTurn(3, siteProject(), up(webImage("web:2-"+string(servesNoPages)))),
 		"up of a new site that fails": inTurn(1, siteProject(), up(composeKeys{
 			"services.api.image": "api:1-" + string(servesNoPages), "services.api.x-ingress": "{hosts: [api.test], port: 4000}",
 		})),
