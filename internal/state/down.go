@@ -43,6 +43,20 @@ func DownOf(rests map[string]*Rest) (names []string) {
 // Down returns the sorted services that an up starts.
 func (c Cluster) Down() []string { return DownOf(c.restsOf(c.Spec)) }
 
+// StartOrder puts the stateful services first. They can run only where their data is, so no other service
+// may take the memory there, or that of their standbys.
+func StartOrder(names []string, isStateful func(name string) bool) []string {
+	var first, rest []string
+	for _, name := range names {
+		if isStateful(name) {
+			first = append(first, name)
+		} else {
+			rest = append(rest, name)
+		}
+	}
+	return append(first, rest...)
+}
+
 func (c Cluster) restsOf(spec Spec) map[string]*Rest {
 	rests := map[string]*Rest{}
 	for name := range spec.Services {

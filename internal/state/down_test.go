@@ -58,3 +58,10 @@ func TestUpUndoesOnlyDown(t *testing.T) {
 		}
 	}
 }
+
+func TestUpStartsStatefulServicesFirst(t *testing.T) {
+	got := state.StartOrder([]string{"api", "db", "redis", "web"}, func(name string) bool { return name == "db" || name == "redis" })
+	if want := "[db redis api web]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}

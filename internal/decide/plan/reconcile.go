@@ -10,9 +10,13 @@ import (
 )
 
 // reconcileAll reconciles every service. Services that are being replaced go first, so that no
-// other service takes the room that they have made.
+// other service takes the room that they have made. Next come the stateful services that have a home and no
+// instance, because they can start only there.
 func (r *round) reconcileAll() {
-	names := sortedNames(r.Cluster.Spec.Services)
+	names := state.StartOrder(sortedNames(r.Cluster.Spec.Services), func(name string) bool {
+		s := r.Cluster.Spec.Services[name]
+		return s.Stateful && r.Cluster.HomeOf(s) != "" && r.count(s).active == 0
+	})
 	slices.SortStableFunc(names, func(a, b string) int {
 		return cmp.Or(
 			cmpBool(r.stages[a] == state.StageReplacement, r.stages[b] == state.StageReplacement),

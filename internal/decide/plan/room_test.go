@@ -199,3 +199,20 @@ func TestStandbyKeepsItsMemoryWhileItRestarts(t *testing.T) {
 		t.Errorf("the standby's host is overcommitted by %d MiB", -free>>20)
 	}
 }
+
+func TestDatabaseGetsItsMemoryBackAfterADown(t *testing.T) {
+	app := sized("v1", 1, 1)
+	app.Name = "app"
+	w := migrated(t, app, withMemory(statefulDB("d1"), 6))
+	// The host has room for only two of these beside the database.
+	w.must(state.Hold{Service: "app", Count: new(3)})
+	w.spin(3, time.Second)
+	w.must(state.StopService{Service: "app", Down: true}, state.StopService{Service: "db", Down: true})
+	w.spin(3, time.Second)
+	w.wantRunning("db", "")
+
+	w.must(state.StartService{Service: "db"}, state.StartService{Service: "app"})
+	w.spin(3, time.Second)
+	w.wantRunning("db", "d1:1")
+	w.wantRunning("app", "v1:2")
+}

@@ -120,9 +120,11 @@ func (w *world) followDeploy(c state.Cluster) {
 	case run.released.IsZero():
 		w.locked(func() { run.released = time.Now() })
 		if run.up {
-			for _, name := range startedByUp(c) {
-				w.afterward(0, func() { w.command(state.StartService{Service: name, By: operator}) })
-			}
+			w.afterward(0, func() {
+				for _, name := range startedByUp(c) {
+					w.command(state.StartService{Service: name, By: operator})
+				}
+			})
 		}
 	case !run.exited:
 		code, exits := exitCode(run.node, c, time.Since(run.released))

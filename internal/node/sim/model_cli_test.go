@@ -29,7 +29,9 @@ func stopOfDown(service string) state.Command {
 	return state.StopService{Service: service, By: operator, Down: true}
 }
 
-func startedByUp(c state.Cluster) []string { return c.Down() }
+func startedByUp(c state.Cluster) []string {
+	return state.StartOrder(c.Down(), func(name string) bool { return c.Spec.Services[name].Stateful })
+}
 
 // exitCode returns the exit code of a deploy whose release is healthy, or false if the command is still waiting.
 func exitCode(n *node.Node, c state.Cluster, waited time.Duration) (code int, exits bool) {

@@ -23,7 +23,9 @@ func TestSimRegressions(t *testing.T) {
 		play  func(*testing.T, uint64)
 		seeds []uint64
 	}{
-		{"generated", drawn(generated), []uint64{12, 59, 131, 199, 241, 532, 605, 728, 749, 820, 1747, 1798, 1897, 2675, 3074, 208280003, 208280087}},
+		{"generated", drawn(generated), []uint64{
+			12, 59, 131, 199, 241, 532, 605, 728, 749, 820, 1747, 1798, 1897, 2675, 3074, 208280003, 208280087, 208280301,
+		}},
 		{"collision", drawn(collide), []uint64{328, 675, 863, 1243, 1579, 1987, 7615, 8477, 9024, 8000320}},
 		{"pool", drawn(poolScenario), []uint64{59, 77}},
 		{"chaos", fixedProject(simConfig{hosts: 1, disturb: chaotic}), []uint64{15}},

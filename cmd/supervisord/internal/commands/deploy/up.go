@@ -60,9 +60,9 @@ func (f *deployFlags) undoDown(ctx context.Context, client *api.Client) error {
 	if err != nil {
 		return err
 	}
-	rests := map[string]*state.Rest{}
+	rests, stateful := map[string]*state.Rest{}, map[string]bool{}
 	for _, s := range all.Services {
-		rests[s.Name] = s.Stopped
+		rests[s.Name], stateful[s.Name] = s.Stopped, s.Stateful
 	}
 	down := state.DownOf(rests)
 	for _, s := range all.Services {
@@ -79,7 +79,7 @@ func (f *deployFlags) undoDown(ctx context.Context, client *api.Client) error {
 		return nil
 	}
 	// AwaitProject waits for the services, and gives up on one that cannot start.
-	for _, name := range down {
+	for _, name := range state.StartOrder(down, func(name string) bool { return stateful[name] }) {
 		if _, err := api.Operate(ctx, client, api.Start, name, f.User()); err != nil {
 			return fmt.Errorf("start %s: %w", name, err)
 		}
