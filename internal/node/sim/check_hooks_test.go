@@ -40,7 +40,7 @@ func withHooks(sc scenario, g generator, forced bool) scenario {
 			sc.project.set(name, "pre_stop", "[{command: [quiet, "+g.pick("100ms", "3s", "3s", "fail")+"]}]")
 		}
 	}
-	sc.steps = append(slices.Clone(sc.steps), step{action: "down", settled: true, lasts: time.Minute})
+	sc.steps = append(slices.Clone(sc.steps), step{action: "down-and-start", settled: true, lasts: time.Minute})
 	return sc
 }
 
@@ -59,14 +59,14 @@ type hookRun struct {
 func attachHooks(w *world) hooks {
 	m := &hookModel{w, map[hookRun]bool{}, map[hookRun]bool{}}
 	return hooks{
-		actions: map[string]func(step){"down": m.down},
+		actions: map[string]func(step){"down-and-start": m.downAndStart},
 		parts:   func(_ *simHost, p *node.Parts) { p.RunHook = m.run },
 		commit:  m.committed, deed: m.deed,
 	}
 }
 
-// down mirrors the CLI, and starts the services again after st.lasts.
-func (m *hookModel) down(st step) {
+// downAndStart mirrors the CLI's down, and starts the services again after st.lasts.
+func (m *hookModel) downAndStart(st step) {
 	c := m.w.state()
 	// As under docker compose, services do not start again while their migration fails.
 	for _, s := range c.Spec.Services {
@@ -192,7 +192,7 @@ func hookScenarios(on func(hosts, rate int, keys composeKeys, steps ...step) sce
 	chain.set("web", keyReplicas, "3")
 	chain.set("api", keyReplicas, "3")
 	return map[string]scenario{
-		"down in order":  on(1, 0, chain, step{action: "down", lasts: time.Minute}),
+		"down in order":  on(1, 0, chain, step{action: "down-and-start", lasts: time.Minute}),
 		"drain in order": on(3, 0, chain, step{action: "drain", host: 1, lasts: 2 * time.Minute}),
 		"pre_stop hangs": on(1, 0, chain.with(composeKeys{"services.web.pre_stop": "[{command: [quiet, 1h]}]"}),
 			step{action: "deploy", edit: composeKeys{"services.web.image": "web:2"}}),

@@ -150,7 +150,12 @@ func newWorld(t *testing.T, sc scenario, dir string) *world {
 		if f.attach != nil {
 			h := f.attach(w)
 			w.hooks = append(w.hooks, h)
-			maps.Copy(w.actions, h.actions)
+			for name, action := range h.actions {
+				if w.actions[name] != nil {
+					w.t.Fatalf("two features define the action %s", name)
+				}
+				w.actions[name] = action
+			}
 		}
 	}
 	return w

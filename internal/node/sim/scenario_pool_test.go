@@ -79,7 +79,7 @@ func poolScenario(seed uint64) scenario {
 	for n := range 4 {
 		release := composeKeys{"services.web.image": fmt.Sprint("web:", n+2, g.pick("", "", "-crash"))}
 		st := g.pick(step{action: "deploy", edit: release}, step{action: "deploy", edit: withData},
-			step{action: "lose-machine"}, step{action: "drain-machine"}, step{action: "rehearse"},
+			step{action: "lose-machine"}, step{action: "drain-machine"}, step{action: "rehearse-machine"},
 			step{action: "load", n: quietRate, lasts: g.between(20*time.Second, 90*time.Second)},
 			step{action: "partition", host: g.intn(3), lasts: g.between(time.Second, 20*time.Second)})
 		st.after = g.between(0, 40*time.Second)
@@ -144,7 +144,7 @@ func (k *simCloud) actions() map[string]func(step) {
 		},
 		"lose-machine":       onJoined(func(name string) { w.disturb(time.Second, func() { k.powerOff(name) }, w.harm) }),
 		"drain-machine":      onJoined(func(name string) { w.command(state.DrainHost{Name: name}) }),
-		"rehearse":           func(step) { w.command(state.RequestMachine{Rehearsal: true}) },
+		"rehearse-machine":   func(step) { w.command(state.RequestMachine{Rehearsal: true}) },
 		"expect-steady-pool": k.expectSteady,
 		"expect-empty-pool": func(step) {
 			k.await("no-machine-leaks", func(c state.Cluster) bool {
