@@ -40,7 +40,7 @@ func (v view) countsTraffic() bool {
 func (v view) summarize(out *api.Service, s state.Service) {
 	out.Serving = v.Working(s.Name)
 	if in := s.Ingress; in != nil {
-		r := traffic.RatesOf(v.Cluster, v.local.Samples, s.Name)
+		r := traffic.RatesOf(v.local.Samples, s.Name)
 		out.Hostnames = in.Hosts
 		out.TLS = in.TLS == lbconfig.TLSAuto || in.TLS == lbconfig.TLSManual
 		out.MissingCertificates = v.missingCertificates(s)

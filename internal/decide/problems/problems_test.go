@@ -10,6 +10,7 @@ import (
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/decide/capacity"
 	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
 )
@@ -85,6 +86,8 @@ func clients(v *problems.View, requests, errors float64) {
 	for i := range v.Cluster.Replicas("web") {
 		v.Samples[i.ID] = autoscale.Sample{Instance: i.ID, Errors: errors, Use: autoscale.Use{autoscale.Requests: requests, autoscale.LatencyP95: 2}}
 	}
+	n := float64(len(v.Samples))
+	traffic.EncodeSample(v.Samples, "web", autoscale.Sample{Errors: n * errors, Use: autoscale.Use{autoscale.Requests: n * requests, autoscale.LatencyP95: 2}})
 }
 
 // uneven puts one instance of web near its limit, with the given multiple of

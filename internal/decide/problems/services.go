@@ -352,7 +352,7 @@ func atMax(v View, name string) []Problem {
 
 // responseProblems returns the error ratio and latency problems of a service.
 func responseProblems(v View, name string) (all []Problem) {
-	r := traffic.RatesOf(v.Cluster, v.Samples, name)
+	r := traffic.RatesOf(v.Samples, name)
 	if in := v.definition(name).Ingress; r.Requests <= 0 || (in != nil && in.Maintenance.On) || !v.anyReady(name) {
 		// The 503 responses of a service that is closed or down are no news.
 		return nil
@@ -380,7 +380,7 @@ func (v View) currentRates(a state.Alert) (traffic.Rates, bool) {
 	if Key(a.Key) != ErrorRatio && Key(a.Key) != Latency {
 		return traffic.Rates{}, false
 	}
-	r := traffic.RatesOf(v.Cluster, v.Samples, v.serviceOf(a.Subject))
+	r := traffic.RatesOf(v.Samples, v.serviceOf(a.Subject))
 	return r, r.Requests > 0
 }
 
@@ -410,7 +410,7 @@ func (v View) cannotWait(p Problem, all []Problem) bool {
 	if p.Key != ErrorRatio {
 		return p.Key == HostCPU && slices.ContainsFunc(all, func(symptom Problem) bool { return symptom.Cause == p.ID() })
 	}
-	r := traffic.RatesOf(v.Cluster, v.Samples, p.Service)
+	r := traffic.RatesOf(v.Samples, p.Service)
 	return r.Errors >= 1 && (r.Errors > r.Requests/2 || v.hasJustLostHost())
 }
 

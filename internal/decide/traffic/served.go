@@ -34,30 +34,6 @@ const (
 // Totals maps service name to the responses that the service's clients got.
 type Totals map[string]accesslog.Counts
 
-func (t Totals) add(service string, counts accesslog.Counts) {
-	counts.Clients = nil
-	sum := t[service]
-	sum.Absorb(counts)
-	t[service] = sum
-}
-
-// ByService returns the responses in a host's report by service. If the report has no
-// entry for a service, the traffic of the service's instances is used instead.
-func ByService(c state.Cluster, traffic map[string]accesslog.Counts) Totals {
-	all := Totals{}
-	reported := DecodeTotals(traffic)
-	for service, counts := range reported {
-		all.add(service, counts)
-	}
-	for id, counts := range Instances(traffic) {
-		i, known := c.Instances.Get(id)
-		if _, counted := reported[i.Service]; known && !counted {
-			all.add(i.Service, counts)
-		}
-	}
-	return all
-}
-
 // Rates is a service's current traffic.
 type Rates struct {
 	// Requests and Errors are per second.
@@ -66,21 +42,10 @@ type Rates struct {
 	P95 float64
 }
 
-// RatesOf returns a service's current traffic, or its instances' traffic if no host has reported the service's.
-func RatesOf(c state.Cluster, samples map[string]autoscale.Sample, service string) (r Rates) {
-	if s, ok := decodeSample(samples, service); ok {
-		return Rates{Requests: s.Use[autoscale.Requests], Errors: s.Errors, P95: s.Use[autoscale.LatencyP95]}
-	}
-	for i := range c.Of(service) {
-		s := samples[i.ID]
-		r.Requests += s.Use[autoscale.Requests]
-		r.Errors += s.Errors
-		r.P95 += s.Use[autoscale.Requests] * s.Use[autoscale.LatencyP95]
-	}
-	if r.Requests > 0 {
-		r.P95 /= r.Requests
-	}
-	return r
+// RatesOf returns a service's current traffic. A request counts once it has ended, so one that waits is not yet a success.
+func RatesOf(samples map[string]autoscale.Sample, service string) Rates {
+	s := decodeSample(samples, service)
+	return Rates{Requests: s.Use[autoscale.Requests], Errors: s.Errors, P95: s.Use[autoscale.LatencyP95]}
 }
 
 // FirstStart reports whether no instance of a service has become ready since the service

@@ -85,16 +85,13 @@ func TestEachRequestCountsOnceForItsService(t *testing.T) {
 	}
 }
 
-func TestByServiceCountsNothingTwice(t *testing.T) {
-	counts := map[string]accesslog.Counts{"web-1.1": {Requests: 3}, "web-2.1": {Requests: 4}, "gone-1.1": {Requests: 9}}
-	if got := traffic.ByService(cluster(), counts); len(got) != 1 || got["web"].Requests != 7 {
-		t.Errorf("from instances: %+v", got)
-	}
+func TestTotalsShareAMapWithInstances(t *testing.T) {
+	counts := map[string]accesslog.Counts{"web-1.1": {Requests: 3}, "web-2.1": {Requests: 4}}
 	traffic.EncodeTotals(counts, traffic.Totals{"web": {Requests: 20}})
 	if counts["service web"].Requests != 20 {
 		t.Errorf("other versions cannot find the totals in %+v", counts)
 	}
-	if got := traffic.ByService(cluster(), counts); len(got) != 1 || got["web"].Requests != 20 {
-		t.Errorf("with the service's own entry: %+v", got)
+	if got := traffic.DecodeTotals(counts); len(got) != 1 || got["web"].Requests != 20 {
+		t.Errorf("got the totals %+v", got)
 	}
 }

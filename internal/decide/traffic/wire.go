@@ -47,7 +47,6 @@ func EncodeSample(samples map[string]autoscale.Sample, service string, s autosca
 	samples[s.Instance] = s
 }
 
-func decodeSample(samples map[string]autoscale.Sample, service string) (autoscale.Sample, bool) {
-	s, ok := samples[keyPrefix+service]
-	return s, ok
+func decodeSample(samples map[string]autoscale.Sample, service string) autoscale.Sample {
+	return samples[keyPrefix+service]
 }

@@ -20,7 +20,7 @@ func Broken(ctx context.Context, visit Visitor, c state.Cluster, samples map[str
 	var wg sync.WaitGroup
 	for name, site := range c.Spec.Services {
 		scale, _ := c.Scales.Get(name)
-		rates := traffic.RatesOf(c, samples, name)
+		rates := traffic.RatesOf(samples, name)
 		if !plan.HasFrontPage(site) || site.Ingress.Maintenance.On || scale.Wanted() == 0 || 2*rates.Errors < rates.Requests {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/observe/sample"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig"
@@ -148,6 +149,9 @@ func (w *world) route(m *machine, site lbconfig.Site, rate float64, at map[strin
 			w.log(m, server.Address, 1, http.StatusBadGateway, 0.001)
 		}
 	}
+	if n := uint64(rate); total == 0 && n > 0 {
+		m.addResponses(site.Service, accesslog.Counts{Requests: n, Errors: n})
+	}
 	for _, server := range site.Servers {
 		if b := at[server.Address]; responds(b) && rate > 0 {
 			if b.arrivals == nil {
@@ -214,9 +218,9 @@ func (w *world) serve(b *box, cores float64, failing bool) {
 			continue
 		}
 		part := b.arrivals[m] / arrived
-		w.log(m, b.address, part*done*(1-failed), http.StatusOK, took)
-		w.log(m, b.address, part*done*failed, http.StatusInternalServerError, took)
-		w.log(m, b.address, part*abandoned, 0, patience)
+		m.addResponses(b.definition.Name, w.log(m, b.address, part*done*(1-failed), http.StatusOK, took))
+		m.addResponses(b.definition.Name, w.log(m, b.address, part*done*failed, http.StatusInternalServerError, took))
+		m.addResponses(b.definition.Name, w.log(m, b.address, part*abandoned, 0, patience))
 		m.inFlight[b.address] = w.round(part * (b.queue + done*(took-b.queue/capacity)))
 	}
 }
@@ -224,13 +228,25 @@ func (w *world) serve(b *box, cores float64, failing bool) {
 // round rounds up or down at random, so that the mean is x.
 func (w *world) round(x float64) int { return int(x + w.noise.Float64()) }
 
-// log adds about n attempts to an nginx's access log.
-func (w *world) log(m *machine, address string, n float64, status int, seconds float64) {
+// log adds about n attempts to an nginx's access log, and returns them as responses to clients.
+func (w *world) log(m *machine, address string, n float64, status int, seconds float64) (responses accesslog.Counts) {
 	counts := m.logged[address]
 	for range w.round(n) {
 		took := time.Duration(seconds * (0.6 + 0.8*w.noise.Float64()) * float64(time.Second))
-		counts.Add(m.sampleRoute(w.listening[address], accesslog.Attempt{Status: status, Took: took, Client: 1 + w.noise.Uint32N(1000)}))
+		a := m.sampleRoute(w.listening[address], accesslog.Attempt{Status: status, Took: took, Client: 1 + w.noise.Uint32N(1000)})
+		counts.Add(a)
 		m.logged[address] = counts
+		responses.Add(accesslog.Attempt{Status: a.Status, Took: a.Took})
+	}
+	return responses
+}
+
+// addResponses adds to what a service's clients have got from this nginx.
+func (m *machine) addResponses(service string, responses accesslog.Counts) {
+	if responses.Sent() > 0 {
+		sum := m.responses[service]
+		sum.Absorb(responses)
+		m.responses[service] = sum
 	}
 }
 
@@ -239,7 +255,8 @@ func (m *machine) readAccessLog() (map[string]accesslog.Counts, error) {
 	m.world.guard.Lock()
 	defer m.world.guard.Unlock()
 	logged := m.logged
-	m.logged = map[string]accesslog.Counts{}
+	traffic.EncodeTotals(logged, m.responses)
+	m.logged, m.responses = map[string]accesslog.Counts{}, traffic.Totals{}
 	return logged, nil
 }
 

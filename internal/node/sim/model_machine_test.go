@@ -39,6 +39,8 @@ type machine struct {
 	awayAt          time.Time
 	// givenUpAt is when an operator last declared the host dead, by removing it or recovering its data.
 	givenUpAt time.Time
+	// responses holds what clients have got since the daemon last read the log.
+	responses traffic.Totals
 	// logged holds what nginx has logged since the daemon last read it, inFlight its open
 	// requests, and routed the set of its servers, all by address.
 	logged   map[string]accesslog.Counts
@@ -59,7 +61,8 @@ type machine struct {
 func newMachine(w *world, h *simHost, size hostSize, dir string) *machine {
 	return &machine{
 		hostSize: size, world: w, host: h, dir: filepath.Join(dir, h.name),
-		logged: map[string]accesslog.Counts{}, inFlight: map[string]int{}, routed: map[string]bool{}, balancers: map[string]*nameBalancer{},
+		logged: map[string]accesslog.Counts{}, responses: traffic.Totals{},
+		inFlight: map[string]int{}, routed: map[string]bool{}, balancers: map[string]*nameBalancer{},
 	}
 }
 

@@ -48,6 +48,7 @@ func TestPoolHostIsRecordedOnce(t *testing.T) {
 				var counts accesslog.Counts
 				counts.Add(accesslog.Attempt{Status: 200, Took: time.Millisecond})
 				r.Samples, r.Traffic[id] = []autoscale.Sample{{Instance: id, CPUCores: 1}}, counts
+				traffic.EncodeTotals(r.Traffic, traffic.Totals{"web": counts})
 			} else if host == "pool" {
 				continue
 			}

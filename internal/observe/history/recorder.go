@@ -225,7 +225,7 @@ func (t *tally) count() {
 			}
 		}
 	}
-	for name, counts := range traffic.ByService(t.cluster, t.report.Traffic) {
+	for name, counts := range traffic.DecodeTotals(t.report.Traffic) {
 		if service := t.services[name]; service != nil {
 			t.answered(service, counts)
 		}

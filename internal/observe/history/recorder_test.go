@@ -15,6 +15,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/observe/history"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/state"
@@ -82,12 +83,13 @@ func TestRecordingsOfHostsAreSummed(t *testing.T) {
 				counts.Add(accesslog.Attempt{Status: 200 + 300*n, Took: 100 * time.Millisecond})
 			}
 			counts.Add(accesslog.Attempt{Took: time.Second}) // canceled by the client
+			// Each host sends its requests to the other's instance.
+			logged := map[string]accesslog.Counts{ids[1-n]: counts}
+			traffic.EncodeTotals(logged, traffic.Totals{"backend": counts})
 			k.Take(exchange.Report{
 				Host: []string{"alpha", "beta"}[n], At: at,
 				Samples: []autoscale.Sample{{Instance: ids[n], At: at, Use: autoscale.Use{autoscale.CPU: .2 + .4*float64(n), autoscale.Memory: .5}}},
-				// Each host sends its requests to the other's instance.
-				Traffic:  map[string]accesslog.Counts{ids[1-n]: counts},
-				InFlight: map[string]int{ids[1-n]: 3},
+				Traffic: logged, InFlight: map[string]int{ids[1-n]: 3},
 			})
 		}
 	}

@@ -37,7 +37,7 @@ func (t *totals) add(c state.Cluster, seen map[string]accesslog.Counts) {
 		t.by = traffic.Totals{}
 		t.created = map[string]time.Time{}
 	}
-	for name, counts := range traffic.ByService(c, seen) {
+	for name, counts := range traffic.DecodeTotals(seen) {
 		sum := t.by[name]
 		sum.Merge(counts)
 		t.by[name] = sum
