@@ -12,6 +12,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/observe/history"
 	"github.com/supervisord/supervisord/internal/server/apitest"
 	"github.com/supervisord/supervisord/internal/state"
@@ -33,6 +34,7 @@ func (s *site) writeHistory(span, step time.Duration, use func(ago time.Duration
 	now := time.Now()
 	for ago := span; ago > 0; ago -= step {
 		report := exchange.Report{Host: "demo", At: now.Add(-ago), Traffic: map[string]accesslog.Counts{}}
+		var total accesslog.Counts
 		for i := range c.Replicas("backend") {
 			if i.Phase != state.Ready {
 				continue
@@ -40,7 +42,9 @@ func (s *site) writeHistory(span, step time.Duration, use func(ago time.Duration
 			report.Samples = append(report.Samples, autoscale.Sample{Instance: i.ID, At: report.At, Use: autoscale.Use{autoscale.CPU: use(ago), autoscale.Memory: .3}})
 			// 50 requests per second saturate an instance.
 			report.Traffic[i.ID] = accesslog.Counts{Requests: uint64(50 * use(ago) * step.Seconds())}
+			total.Absorb(report.Traffic[i.ID])
 		}
+		traffic.EncodeTotals(report.Traffic, traffic.Totals{"backend": total})
 		recorder.Take(report)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/supervisord/supervisord/autoscale"
 	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/state"
 )
 
@@ -75,6 +76,7 @@ func TestErrorRatioEndsWithTheErrorsUnderANewLeader(t *testing.T) {
 	var s autoscale.Sample
 	s.Use[autoscale.Requests] = 50
 	v.Samples = map[string]autoscale.Sample{state.InstanceID("web", 1, 1): s}
+	traffic.EncodeSample(v.Samples, "web", s)
 	if got := problems.Find(v)[0].Summary; got != "requests to web failed recently, and 0% fail now" {
 		t.Error(got)
 	}

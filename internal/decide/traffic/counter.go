@@ -2,6 +2,7 @@ package traffic
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 	"time"
 
@@ -41,7 +42,11 @@ func (k *Counter) Read() (map[string]accesslog.Counts, error) {
 		}
 		status, err := strconv.Atoi(string(field(line, `,"status":"`)))
 		if err != nil {
-			return // a line in another format
+			if last.Address == "" {
+				return // a line in another format
+			}
+			// Users may edit the format in their main file.
+			status = cmp.Or(last.Status, statusClientClosed)
 		}
 		from, ours := owners[last.Address]
 		service := from.service

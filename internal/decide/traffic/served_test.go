@@ -42,6 +42,8 @@ func call(service string) string {
 	return strings.Replace(line("shop.test", "/", 503, "", ""), "10.1.1.1", lbconfig.CallAddress(service).String(), 1)
 }
 
+func withoutStatus(line string) string { return strings.Replace(line, `"status"`, `"code"`, 1) }
+
 func TestEachRequestCountsOnceForItsService(t *testing.T) {
 	for name, tc := range map[string]struct{ line, want string }{
 		"from an instance":  {line("shop.test", "/", 200, "10.0.0.1:1", "200"), "web: 1 sent, 0 errors, [1 0 0 0], 1 timed"},
@@ -57,6 +59,8 @@ func TestEachRequestCountsOnceForItsService(t *testing.T) {
 		"another site":      {line("other.test", "/", 503, "", ""), ""},
 		"a call":            {call("api"), "api: 1 sent, 1 errors, [0 0 0 1], 0 timed"},
 		"a former call":     {call("gone"), ""},
+		"an edited format":  {withoutStatus(line("shop.test", "/", 500, "10.0.0.1:1", "500")), "web: 1 sent, 1 errors, [0 0 0 1], 1 timed"},
+		"edited, abandoned": {withoutStatus(line("shop.test", "/", 499, "10.0.0.1:1", "-")), "web: 1 sent, 0 errors, [0 0 0 0], 0 timed"},
 		"another format":    {`10.1.1.1 - - "GET / HTTP/1.1" 503` + "\n", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

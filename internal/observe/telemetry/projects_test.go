@@ -6,6 +6,7 @@ import (
 
 	"github.com/supervisord/supervisord/internal/cluster/exchange"
 	"github.com/supervisord/supervisord/internal/decide/problems"
+	"github.com/supervisord/supervisord/internal/decide/traffic"
 	"github.com/supervisord/supervisord/internal/state"
 	"github.com/supervisord/supervisord/lbconfig/accesslog"
 )
@@ -39,15 +40,16 @@ func TestResponsesBelongToOneProject(t *testing.T) {
 	now, c := time.Unix(1e9, 0), state.New()
 	project := state.Project{Name: "pr", Created: now, Rollout: state.Rollout{Revision: 1, Began: now}}
 	c.Projects = c.Projects.Put("pr", project)
-	traffic := map[string]accesslog.Counts{}
+	logged := map[string]accesslog.Counts{}
 	for _, name := range []string{"web", "pr.web"} {
 		c.Instances = c.Instances.Put(name+"-1.1", state.Instance{Service: name})
-		traffic[name+"-1.1"] = accesslog.Counts{Requests: 1}
+		logged[name+"-1.1"] = accesslog.Counts{Requests: 1}
+		traffic.EncodeTotals(logged, traffic.Totals{name: {Requests: 1}})
 	}
 	var p responses
 	var sums totals
-	p.add(traffic)
-	sums.add(c, traffic)
+	p.add(logged)
+	sums.add(c, logged)
 	if got := p.look(c, now, nil); len(got) != 1 || len(got["pr.web"]) != 1 || len(sums.by) != 2 {
 		t.Errorf("got %v and %v", got, sums.by)
 	}
