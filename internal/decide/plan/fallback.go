@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
@@ -89,9 +90,10 @@ func isRepair(c state.Cluster, def state.Service) bool {
 
 // repair places instances of the last good revision for the capacity that the new definition
 // does not provide during the replacement: it fits nowhere, keeps failing, or is in doubt.
-// Services that stop first are left out, because they would stop these instances again.
+// A service that stops first would stop these instances again, unless there is no room for their successors.
 func (r *round) repair(s state.Service, want int) {
-	if !r.mayReplace(s) || s.Stateful || s.Update.StopFirst || s.Global || r.backoff(s) != "" {
+	stopsFirst := s.Stateful || s.Update.StopFirst
+	if !r.mayReplace(s) || (stopsFirst && !r.lacksRoomToUpdate(s)) || s.Global || r.backoff(s) != "" {
 		return
 	}
 	def, ok := fallbackFor(r.Cluster, r.Now, s)
@@ -119,6 +121,17 @@ func (r *round) repair(s state.Service, want int) {
 			return
 		}
 	}
+}
+
+// lacksRoomToUpdate reports whether the new definition of a service that stops first fits nowhere, now or soon,
+// so that an old instance would keep running. A rollback may stop one regardless.
+func (r *round) lacksRoomToUpdate(s state.Service) bool {
+	if s.Once() || r.Cluster.Rollout.Back || newKeepsFailing(r.Cluster, s) || inFlux(r.Cluster, s) {
+		return false
+	}
+	s = r.withSidecars(s)
+	fits := func(host string) bool { return r.fitsWithout(s, host, nil) }
+	return !slices.ContainsFunc(r.candidateHosts(s), fits) && r.roomComing(s) == "" && r.chooseDisplacement(s, nil).host == ""
 }
 
 // takesLastRoom reports whether an instance of old on a host would leave no room for the next
@@ -149,6 +162,11 @@ func standsIn(c state.Cluster, s state.Service, i state.Instance) bool {
 		return false
 	}
 	return isStartable(c, i)
+}
+
+// isRepairedInPlace reports whether an instance of a service that stops first has the definition that repair would place.
+func isRepairedInPlace(c state.Cluster, s state.Service, i state.Instance) bool {
+	return (s.Stateful || s.Update.StopFirst) && i.Revision != s.Hash && isRepair(c, definitionOf(c, i))
 }
 
 func isStartable(c state.Cluster, i state.Instance) bool {

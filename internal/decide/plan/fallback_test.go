@@ -350,3 +350,32 @@ func TestStorageThatCameAndWentLeavesTheFallback(t *testing.T) {
 		t.Errorf("the fallback is %q, want v1", def.Hash)
 	}
 }
+
+func TestInstanceWhoseSuccessorDoesNotFitIsRepaired(t *testing.T) {
+	stopsFirst := func(hash string) state.Service {
+		s := web(hash, 1)
+		s.Update.StopFirst = true
+		return s
+	}
+	for _, define := range []func(hash string) state.Service{statefulDB, stopsFirst} {
+		name := define("v1").Name
+		w := migrated(t, withMemory(define("v1"), 1))
+		w.release(withMemory(define("v2"), 1000))
+		w.spin(3, time.Second)
+		w.wantRunning(name, "v1:1")
+		w.crash(name)
+		w.now = w.now.Add(time.Minute)
+		w.round()
+		repaired := w.newest(name).ID
+		// This round sees an instance that is still starting.
+		w.round()
+		w.spin(3, time.Minute)
+		w.wantRunning(name, "v1:1")
+		if w.spin(30, time.Minute); w.newest(name).ID != repaired {
+			t.Errorf("%s has replaced %s", w.newest(name).ID, repaired)
+		}
+		w.release(withMemory(define("v3"), 2))
+		w.spin(5, time.Minute)
+		w.wantRunning(name, "v3:1")
+	}
+}

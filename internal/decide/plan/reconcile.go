@@ -248,7 +248,7 @@ func (r *round) retireOutdated(s state.Service) {
 			// Another operation may have started since the update has passed its stages.
 			unfit = cmp.Or(r.stopAwaitsTurn(s), unfit)
 		}
-		if settled(i) && unfit != "" {
+		if unfit != "" && (settled(i) || isRepairedInPlace(r.Cluster, s, i)) {
 			r.Pending[s.Name] = unfit
 			continue
 		}
