@@ -70,8 +70,9 @@ func canLoadAhead(c state.Cluster, target state.Spec, b state.BackupRecord) bool
 		// The active image and commands may write files that the target cannot read.
 		return false
 	}
-	// If the database is down or unhealthy, the rollback may be its repair.
-	mayRepair := slices.ContainsFunc(append(dependencies(c.Spec, b.Service), b.Service), changes)
+	// If the database is down or unhealthy, the rollback may be its repair, but it brings no host back.
+	home, _ := c.Hosts.Get(c.HomeOf(c.Spec.Services[b.Service]))
+	mayRepair := !home.IsLost() && slices.ContainsFunc(append(dependencies(c.Spec, b.Service), b.Service), changes)
 	_, _, err := TaskHost(c, TaskOrder{Kind: state.TaskRestore, Backup: b.ID})
 	isUnhealthy := !active.SwapsStorage() && readyHost(c, b.Service) != "" && c.Working(b.Service) == 0
 	return (err == nil && !isUnhealthy) || !mayRepair

@@ -163,6 +163,10 @@ func TestRollbackThatRepairsTheDatabaseChangesCodeFirst(t *testing.T) {
 	if loads := p.Loads(w.Cluster); len(loads) > 0 {
 		t.Errorf("it waits to load %v into a database that is down", loads)
 	}
+	w.must(state.LoseHost{Name: w.HomeOf(w.Spec.Services["db"]), Why: "no contact"})
+	if len(p.Loads(w.Cluster)) != 1 {
+		t.Error("it changes the code first, although the data's host is lost")
+	}
 }
 
 func TestWaitingRollbackStartsNoRestoreTests(t *testing.T) {
