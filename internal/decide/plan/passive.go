@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/supervisord/supervisord/internal/state"
@@ -66,11 +67,22 @@ func (r *round) isBeyondRecovery(s state.Service, i state.Instance, a state.Avoi
 	if c := r.Traffic[i.ID]; c.Requests >= passiveLeast && c.ErrorRate() <= passiveOthers {
 		return false
 	}
+	if onlyCanaryWorks(r.Cluster, s) {
+		return false
+	}
 	limit := replaceFailingAfter
 	if a.Symptom == state.SymptomSlow {
 		limit = replaceSlowAfter
 	}
 	return a.Lasted >= limit && (a.Symptom == state.SymptomErrors || !r.mayHaveUnseenLoad(s))
+}
+
+// onlyCanaryWorks reports whether nginx avoids all stable instances of a service in favor of a canary. Their
+// definition is then at fault, and a replacement would have it too.
+func onlyCanaryWorks(c state.Cluster, s state.Service) bool {
+	works := func(i state.Instance) bool { return i.Phase == state.Ready && i.Avoided == "" }
+	has := func(role state.Role) bool { return slices.ContainsFunc(slices.Collect(c.InRole(s.Name, role)), works) }
+	return has(state.RoleCanary) && !has(state.RoleServing)
 }
 
 // mayHaveUnseenLoad reports whether a host with clients of a service is lost, or has returned too recently for its backlog to be

@@ -2,6 +2,7 @@ package plan_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -164,5 +165,23 @@ func TestAvoidanceOutlastsAnElection(t *testing.T) {
 	w.wants(w.steps(plan.View{Avoided: map[string]state.Avoidance{}}), "state.ReportAvoidance")
 	if got := w.last(state.EventInstanceReadmitted); got != "nginx no longer avoids web-1" {
 		t.Errorf("the event is %q", got)
+	}
+}
+
+func TestCanaryAloneGetsNoStableInstanceReplaced(t *testing.T) {
+	for failing, wantReplaced := range map[int]bool{1: true, 2: false} {
+		w := serving(t, public("v1", 2))
+		w.startCanary(0.5, public("v2", 2))
+		w.spin(2, time.Minute)
+		v := plan.View{Avoided: map[string]state.Avoidance{}}
+		for _, lasted := range []time.Duration{10 * time.Second, time.Minute} {
+			for _, i := range slices.Collect(w.Replicas("web"))[:failing] {
+				v.Avoided[i.ID] = state.Avoidance{Symptom: state.SymptomErrors, Hurt: 5, Lasted: lasted}
+			}
+			w.steps(v)
+		}
+		if said := w.last(state.EventInstanceDraining); (said != "") != wantReplaced {
+			t.Errorf("with %d of 2 stable instances failing: %q", failing, said)
+		}
 	}
 }
