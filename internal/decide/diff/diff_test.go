@@ -96,6 +96,8 @@ func TestDeploy(t *testing.T) {
 			want: Service{Name: "web", Change: Changed, Settings: []string{"replicas", "update", "user"}, Instances: &Instances{Replace: 2, Stop: 1}}},
 		{name: "the only one stops first", edit: func(s *state.Service) { s.Container.User = "app" },
 			want: Service{Name: "beat", Change: Changed, Settings: []string{"user"}, Instances: &Instances{Replace: 1}, Downtime: DowntimeStopFirst, LastStart: 2}},
+		{name: "a worker that may exit", edit: func(s *state.Service) { s.Container.User, s.Job = "app", &state.Job{Endless: true} },
+			want: Service{Name: "beat", Change: Changed, Settings: []string{"job", "user"}, Instances: &Instances{Replace: 1}, Downtime: DowntimeStopFirst, LastStart: 2}},
 		{name: "removed", edit: func(s *state.Service) { s.Container.Image = "" },
 			want: Service{Name: "beat", Change: Removed, Image: &Pair{"beat:1", ""}, Instances: &Instances{Stop: 1}, Downtime: DowntimeRemoved}},
 		{name: "added", edit: func(s *state.Service) { s.Name, s.Replicas, s.Container.Image = "api", 2, "api:1" },

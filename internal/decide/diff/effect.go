@@ -38,7 +38,7 @@ const (
 // downtime returns the reason why replacing a number of instances leaves none serving.
 func downtime(s state.Service, instances int) Downtime {
 	switch {
-	case instances == 0 || s.Job != nil:
+	case instances == 0 || s.Once():
 		return ""
 	case s.Stateful:
 		return DowntimeStateful
