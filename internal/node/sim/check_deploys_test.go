@@ -74,7 +74,7 @@ func (w *world) isUndisturbed() bool {
 }
 
 // noteDeployCommit records the jobs that run, and gives up the prediction if anything else changes instances.
-func (w *world) noteDeployCommit(_, after state.Cluster, cmd state.Command) {
+func (w *world) noteDeployCommit(before, after state.Cluster, cmd state.Command) {
 	w.guard.Lock()
 	defer w.guard.Unlock()
 	run := w.deployRun
@@ -85,6 +85,8 @@ func (w *world) noteDeployCommit(_, after state.Cluster, cmd state.Command) {
 	case state.Place:
 		if s := after.Spec.Services[cmd.Service]; s.Once() && !s.Scheduled() {
 			run.ran[cmd.Service] = true
+		} else if spreads(before, cmd) {
+			run.predicted = nil
 		}
 	case state.Fail, state.ReportExit, state.ScaleTo, state.SleepService, state.WakeService, state.Hold, state.StopService, state.RestartService,
 		state.RunJob, state.DrainHost, state.AdvancePair, state.StopWriters:
@@ -98,6 +100,13 @@ func (w *world) noteDeployCommit(_, after state.Cluster, cmd state.Command) {
 			run.predicted = nil
 		}
 	}
+}
+
+// spreads reports whether a placement moves a service that no release or restart affects to a host without any of its instances.
+func spreads(before state.Cluster, cmd state.Place) bool {
+	scale, _ := before.Scales.Get(cmd.Service)
+	active, _, _ := countOn(before, cmd.Service, cmd.Host)
+	return active == 0 && before.Working(cmd.Service) >= max(2, scale.Wanted()) && !before.Rollout.Of(cmd.Service) && !scale.Restarting()
 }
 
 // followDeploy advances the latest deploy by a second.

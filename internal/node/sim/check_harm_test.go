@@ -119,7 +119,7 @@ func (d *dataModel) checkRestoredSchema(result state.TaskResult) {
 		changes := d.changesBy(job, result.Service)
 		// The model records no write for a run that starts before its database is routed. If such a run has
 		// succeeded before the backup, the write of a later run of the same image is no new migration.
-		if changes.count() == 0 || (b.schemas[schemaOf(job)] && d.writes[changes.first()].at.After(b.taken)) {
+		if changes.count() == 0 || (b.schemas[schemaOf(job)] && d.ranUnrecorded[job.Container.Image]) {
 			continue
 		}
 		if changes.intersect(b.contents()).count() == 0 && !advisesRun(d.cluster) {

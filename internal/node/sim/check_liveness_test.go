@@ -336,6 +336,8 @@ func (w *world) checkInstance(c state.Cluster, i state.Instance) {
 		w.owe("instance-leaves", i.ID, promptly+timeoutsOf(own), detail(string(i.Phase)))
 	case c.IdlesUntilSwap(i) && w.lacksDatabase(c, serviceIn(c, i.Service)):
 		// The swap needs the database.
+	case i.Avoided != "" && flawOf(own) == returnsErrors:
+		// nginx spares clients an instance that fails their requests.
 	case w.works(i) && i.Role.Routed() && i.Unhealthy == "":
 		if why := w.unreachable(c, i, m); why != "" {
 			w.owe("instance-is-reached", i.ID, time.Minute, detail(why))

@@ -415,12 +415,13 @@ func (w *world) hasFailedRequests(i state.Instance) bool {
 }
 
 // mayMakeRoom reports whether an outdated instance of a global service may leave before its
-// replacement starts. It also holds for a service that is stopped.
+// replacement starts. It also holds for a service that is stopped, as by a restore.
 func (w *world) mayMakeRoom(c state.Cluster, s state.Service, i state.Instance) bool {
 	w.guard.Lock()
 	defer w.guard.Unlock()
 	full := !w.fitsOn(c, s, w.hostNamed(i.Host), nil) || w.makesRoomForJob(c, i)
-	return isStopped(c, s.Name) || c.Asleep(s.Name) || (isOutdated(s, i) && full && c.Working(s.Name) >= leastReady(c, s))
+	isOff := isStopped(c, s.Name) || c.Asleep(s.Name) || isVacated(c, s.Name)
+	return isOff || (isOutdated(s, i) && full && c.Working(s.Name) >= leastReady(c, s))
 }
 
 func isOutdated(s state.Service, i state.Instance) bool {

@@ -57,8 +57,10 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 		}
 		// A restore fails with the primary that a standby replaces.
 		was, _ := before.Pairs.Get(t.Service)
-		if is, _ := after.Pairs.Get(t.Service); t.Kind == state.TaskRestore && is.Primary != was.Primary && w.machines[w.hostNamed(t.Host)].away {
-			continue
+		if is, _ := after.Pairs.Get(t.Service); t.Kind == state.TaskRestore && is.Primary != was.Primary {
+			if primary, _ := before.PrimaryOf(t.Service); w.machines[w.hostNamed(t.Host)].away || !w.boxes[primary.ID].answers() {
+				continue
+			}
 		}
 		// A restore test gives way to other work, and a recovery to the data of a lost host.
 		if now, _ := after.Tasks.Get(t.Service); now.ID != t.ID && finished.ID != t.ID && t.Kind != state.TaskRestoreTest && now.Kind != state.TaskRecover {

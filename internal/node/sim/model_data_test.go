@@ -27,6 +27,8 @@ type dataModel struct {
 	// writes lists every write. written has them at the paths at which they were made.
 	writes  []write
 	written fileTree
+	// ranUnrecorded is the set of the images of jobs that have started before their database was routed, and so left no write.
+	ranUnrecorded map[string]bool
 	// claims holds the data that services must find again.
 	claims  []*claim
 	givenUp writeSet
@@ -88,7 +90,7 @@ func newDataModel(w *world) *dataModel {
 		w: w, hosts: map[string]*dataHost{}, network: fileTree{}, containers: map[string]*dataContainer{},
 		written: fileTree{}, writers: map[string][]string{}, backups: newBackupModel(), archives: map[chainKey]*chainFiles{},
 
-		torn:    map[string]tornSet{},
+		torn: map[string]tornSet{}, ranUnrecorded: map[string]bool{},
 		targets: targetModel{byName: map[string]*memoryTarget{}, foreign: map[string]foreignBackup{}},
 	}
 }
@@ -188,6 +190,9 @@ func (d *dataModel) migrate(k *dataContainer) {
 			names := func(on state.Dependency) bool { return on.Service == db.launch.Service }
 			return !slices.ContainsFunc(k.service.DependsOn, names) || k.service.Scheduled() || !db.routed || db.service.Database == nil
 		})
+		if len(targets) == 0 {
+			d.ranUnrecorded[k.launch.Spec.Image] = true
+		}
 	}
 	for _, into := range targets {
 		into.initDatabase()

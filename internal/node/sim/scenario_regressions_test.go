@@ -24,9 +24,10 @@ func TestSimRegressions(t *testing.T) {
 		seeds []uint64
 	}{
 		{"generated", drawn(generated), []uint64{
-			12, 59, 131, 199, 241, 532, 605, 728, 749, 820, 1747, 1798, 1897, 2675, 3074, 208280003, 208280087, 208280301, 208280359,
+			12, 59, 131, 199, 241, 532, 605, 728, 749, 820, 1747, 1798, 1897, 2675, 3074,
+			208280003, 208280087, 208280301, 208280359, 208280450, 208280517, 208280557, 208280660, 208280843, 208280922, 208281153,
 		}},
-		{"collision", drawn(collide), []uint64{328, 675, 863, 1243, 1579, 1987, 7615, 8477, 9024, 8000320}},
+		{"collision", drawn(collide), []uint64{328, 675, 863, 1243, 1579, 1987, 7615, 8477, 9024, 8000320, 208280092, 208280400}},
 		{"pool", drawn(poolScenario), []uint64{59, 77}},
 		{"chaos", fixedProject(simConfig{hosts: 1, disturb: chaotic}), []uint64{15}},
 		{"global", fixedProject(simConfig{hosts: 3, disturb: withGlobals}), []uint64{36}},

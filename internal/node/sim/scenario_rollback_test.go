@@ -198,7 +198,8 @@ func (w *world) predates(s state.Service, kind string) bool {
 // without successors. A stop-first worker's writes would be discarded, and no client waits for it. The caller must hold the guard.
 func (w *world) blocksRestore(c state.Cluster, s state.Service) bool {
 	began := w.of(c).releaseBegan
-	stuck := w.isTooOld(s) || !staysUp(s) || w.harmed.After(began) || time.Since(began) >= 2*time.Minute
+	hasFailed := w.harmed.After(began) || (w.faults > 0 && c.Rollout.Failed[s.Name] > 0)
+	stuck := w.isTooOld(s) || !staysUp(s) || hasFailed || time.Since(began) >= 2*time.Minute
 	return len(c.Rollout.Restores) > 0 && (stuck || (s.Update.StopFirst && !c.Spec.AnswersRequests(s.Name)))
 }
 
