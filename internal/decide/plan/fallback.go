@@ -13,7 +13,10 @@ import (
 // container cannot be started is given up, as when its image is gone.
 const unstartableAfter = 3
 
-const releasePaused = "the release is paused"
+const (
+	releasePaused     = "the release is paused"
+	definitionChanged = "its definition changed"
+)
 
 // maintain keeps a service running while its update is held. No instance is replaced for its
 // definition. Missing instances come from the last good revision, and a scale-in removes
@@ -124,14 +127,27 @@ func (r *round) repair(s state.Service, want int) {
 }
 
 // lacksRoomToUpdate reports whether the new definition of a service that stops first fits nowhere, now or soon,
-// so that an old instance would keep running. A rollback may stop one regardless.
+// so that an old instance would keep running. A rollback may stop one regardless, and a standby may have
+// opened the data with the new definition.
 func (r *round) lacksRoomToUpdate(s state.Service) bool {
-	if s.Once() || r.Cluster.Rollout.Back || newKeepsFailing(r.Cluster, s) || inFlux(r.Cluster, s) {
+	c := r.Cluster
+	if s.Once() || s.HasStandby() || c.Rollout.Back || newKeepsFailing(c, s) || inFlux(c, s) || leftForUpdate(c, s.Name) {
 		return false
 	}
 	s = r.withSidecars(s)
 	fits := func(host string) bool { return r.fitsWithout(s, host, nil) }
 	return !slices.ContainsFunc(r.candidateHosts(s), fits) && r.roomComing(s) == "" && r.chooseDisplacement(s, nil).host == ""
+}
+
+// leftForUpdate reports whether the last instance to leave a service has made way for its successor. There was
+// room for the successor then, and the surge of another service takes it only for a moment.
+func leftForUpdate(c state.Cluster, service string) (left bool) {
+	for e := range c.Events.Values() {
+		if e.Service == service && (e.Kind == state.EventInstanceDraining || e.Kind == state.EventInstanceFailed) {
+			left = e.Reason == definitionChanged
+		}
+	}
+	return left
 }
 
 // takesLastRoom reports whether an instance of old on a host would leave no room for the next

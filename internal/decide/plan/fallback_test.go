@@ -379,3 +379,22 @@ func TestInstanceWhoseSuccessorDoesNotFitIsRepaired(t *testing.T) {
 		w.wantRunning(name, "v3:1")
 	}
 }
+
+func TestSurgeOfAnotherServiceBringsNoOldDatabaseBack(t *testing.T) {
+	w := migrated(t, withMemory(statefulDB("d1"), 1), sized("v1", 6, 1))
+	w.release(withMemory(statefulDB("d2"), 2), sized("v2", 6, 1))
+	original := w.newest("db").ID
+	for range 40 {
+		w.round()
+		w.gone()
+		w.round()
+		w.ready()
+		w.now = w.now.Add(5 * time.Second)
+		for i := range w.Replicas("db") {
+			if i.Revision == "d1" && i.ID != original {
+				t.Fatalf("%s starts with the old definition", i.ID)
+			}
+		}
+	}
+	w.wantRunning("db", "d2:1")
+}

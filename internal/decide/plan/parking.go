@@ -84,7 +84,7 @@ func (r *round) uselessParked(s state.Service, i state.Instance) string {
 	case scale.Wanted() == 0 && !sleepsAlone(r.Cluster, s.Name):
 		return s.Name + " is stopped or scaled to zero"
 	case i.Revision != s.Hash:
-		return "its definition changed"
+		return definitionChanged
 	case scale.Restart != nil && i.PlacedAt.Before(scale.Restart.Began):
 		return s.Name + " was restarted"
 	case r.follows(s) != "" && r.follows(s) != i.Host:

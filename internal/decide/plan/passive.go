@@ -67,7 +67,7 @@ func (r *round) isBeyondRecovery(s state.Service, i state.Instance, a state.Avoi
 	if c := r.Traffic[i.ID]; c.Requests >= passiveLeast && c.ErrorRate() <= passiveOthers {
 		return false
 	}
-	if onlyCanaryWorks(r.Cluster, s) {
+	if a.Symptom == state.SymptomErrors && onlyCanaryWorks(r.Cluster, s) {
 		return false
 	}
 	limit := replaceFailingAfter

@@ -166,7 +166,7 @@ func (r *round) unwanted(s state.Service, i state.Instance) string {
 	case r.adjustable(s, i):
 		return ""
 	case i.Revision != s.Hash:
-		return "its definition changed"
+		return definitionChanged
 	case i.ResizeError != "":
 		return "its new limits require a restart: " + i.ResizeError
 	}
@@ -272,7 +272,7 @@ func (r *round) retirePredecessors(s state.Service) {
 	}
 	for i := range r.Cluster.Replicas(s.Name) {
 		if i.Active() && i.Revision != s.Hash {
-			r.do(state.Drain{ID: i.ID, Why: "its definition changed"}, "outdated")
+			r.do(state.Drain{ID: i.ID, Why: definitionChanged}, "outdated")
 		}
 	}
 }

@@ -41,7 +41,7 @@ func (r *round) reserveObstacle(i state.Instance) string {
 	case c.Rollout.Stalled:
 		return "the release has stalled"
 	case s.Ingress == nil || s.Ingress.Health.IgnoreErrors || stopsFirst || s.Global != own.Global || i.Owner != "":
-		return "its definition changed"
+		return definitionChanged
 	case scale.Wanted() == 0:
 		return cmp.Or(notWanted(c, s.Name), s.Name+" is scaled to zero")
 	case scale.Restarting():

@@ -174,7 +174,7 @@ func (r *round) makeWayForSuccessor(i state.Instance) {
 		return
 	}
 	if len(serving) > keep {
-		r.do(state.Drain{ID: i.ID, Why: "its definition changed", KeepReady: keep}, "outdated")
+		r.do(state.Drain{ID: i.ID, Why: definitionChanged, KeepReady: keep}, "outdated")
 	}
 }
 

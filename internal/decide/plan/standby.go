@@ -228,7 +228,7 @@ func (r *round) runStandby(s state.Service, proven bool) {
 		r.do(state.Drain{ID: i.ID, Why: idle}, "the standby is not needed")
 	case i.Revision != s.Hash && (i.Phase == state.Assigned || settled):
 		// The standby keeps the old definition until the new one has proven itself.
-		r.do(state.Drain{ID: i.ID, Why: "its definition changed"}, "outdated")
+		r.do(state.Drain{ID: i.ID, Why: definitionChanged}, "outdated")
 	case settled && running && !p.Limits.Covers(p.Standby.Limits):
 		// The standby's host restarts it for higher limits, which cannot wait.
 		r.do(state.Drain{ID: i.ID, Why: "the primary has lowered a limit such as max_connections"}, "outdated")
