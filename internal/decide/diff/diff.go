@@ -149,7 +149,7 @@ func compareService(name string, from, to state.Spec) (s Service, differs bool, 
 		s.Change = Removed
 		s.Variables = Names{}
 		s.Files = Names{}
-		if old.Job == nil {
+		if !old.Once() {
 			s.Downtime = DowntimeRemoved
 		}
 		return s, true, nil
