@@ -105,8 +105,12 @@ func (w *world) noteDeployCommit(before, after state.Cluster, cmd state.Command)
 // spreads reports whether a placement moves a service that no release or restart affects to a host without any of its instances.
 func spreads(before state.Cluster, cmd state.Place) bool {
 	scale, _ := before.Scales.Get(cmd.Service)
-	active, _, _ := countOn(before, cmd.Service, cmd.Host)
-	return active == 0 && before.Working(cmd.Service) >= max(2, scale.Wanted()) && !before.Rollout.Of(cmd.Service) && !scale.Restarting()
+	perHost := map[string]int{}
+	for i := range before.Replicas(cmd.Service) {
+		perHost[i.Host]++
+	}
+	isUneven := perHost[cmd.Host] == 0 && len(perHost) < before.Working(cmd.Service)
+	return isUneven && before.Working(cmd.Service) >= scale.Wanted() && !before.Rollout.Of(cmd.Service) && !scale.Restarting()
 }
 
 // followDeploy advances the latest deploy by a second.

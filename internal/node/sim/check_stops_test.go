@@ -58,7 +58,9 @@ func (w *world) checkInterruption(before, after state.Cluster, cmd state.Command
 		// A restore fails with the primary that a standby replaces.
 		was, _ := before.Pairs.Get(t.Service)
 		if is, _ := after.Pairs.Get(t.Service); t.Kind == state.TaskRestore && is.Primary != was.Primary {
-			if primary, _ := before.PrimaryOf(t.Service); w.machines[w.hostNamed(t.Host)].away || !w.boxes[primary.ID].answers() {
+			primary, _ := before.PrimaryOf(t.Service)
+			hasCrashed := !w.boxes[primary.ID].answers() && was.Switch.Phase != state.SwitchStopping
+			if w.machines[w.hostNamed(t.Host)].away || hasCrashed {
 				continue
 			}
 		}

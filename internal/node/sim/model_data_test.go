@@ -190,7 +190,7 @@ func (d *dataModel) migrate(k *dataContainer) {
 			names := func(on state.Dependency) bool { return on.Service == db.launch.Service }
 			return !slices.ContainsFunc(k.service.DependsOn, names) || k.service.Scheduled() || !db.routed || db.service.Database == nil
 		})
-		if len(targets) == 0 {
+		if len(targets) == 0 && isMigration(k.service) {
 			d.ranUnrecorded[k.launch.Spec.Image] = true
 		}
 	}
