@@ -26,6 +26,12 @@ func (w *world) checkReserveUsed(c state.Cluster, cmd state.Place) {
 	if !c.Rollout.Back || len(c.Rollout.Restores) > 0 || w.check.plannedOn.Index < c.Rollout.Index {
 		return
 	}
+	for t := range c.Tasks.Values() {
+		// An operator's restore ends the reserves, from the start of its load.
+		if t.Kind == state.TaskRestore && c.Owns(t.Service) {
+			return
+		}
+	}
 	for i := range c.Replicas(cmd.Service) {
 		h, _ := c.Hosts.Get(i.Host)
 		if i.Reserve && i.Revision == cmd.Revision && c.Spec.Services[i.Service].Eligible(h) && w.boxes[i.ID].answers() {
