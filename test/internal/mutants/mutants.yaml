@@ -24,7 +24,7 @@
   harm: A database is stopped for a successor that fits on no host.
   file: internal/decide/plan/reconcile.go
   func: round.retireOutdated
-  find: settled(i) && unfit != ""
+  find: unfit != "" && (settled(i) || isRepairedInPlace(r.Cluster, s, i))
   with: "false"
 
 - name: stop-first-counts-starting
